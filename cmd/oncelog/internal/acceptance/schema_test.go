@@ -25,7 +25,8 @@ func TestSchemaCommands(t *testing.T) {
 	require.Equal(t, cli.ExitUsage, r.status)
 	require.Regexp(t, `2 +usage +/payload/tokens must be an integer`, r.out)
 	require.Contains(t, r.err, "Of the newest 2 events, 1 would be rejected. To confirm, add --yes")
-	require.JSONEq(t, `{"dry_run":true,"topic":"us*","checked":2,"mismatches":1}`, good(t, document, "schema", "set", "us*", "-", "--dry-run", "--json", target))
+	require.JSONEq(t, `{"dry_run":true,"topic":"us*","checked":2,"mismatches":1,"older_mismatches":0}`,
+		good(t, document, "schema", "set", "us*", "-", "--dry-run", "--json", target))
 	require.Contains(t, do(t, `{"type":"int"}`, "schema", "set", "usage", "-", target).err, "not a valid schema: /type must")
 	require.Equal(t, "[]\n", good(t, "", "schema", "--json", target))
 
@@ -66,6 +67,8 @@ func TestAnOldMismatchInAQuietTopicOnlyCausesAWarning(t *testing.T) {
 	good(t, strings.Repeat(`{"n":1}`+"\n", 1000), "publish", "--topic=order.busy", "--lines", target)
 	r := do(t, `{"properties":{"n":false},"required":["n"]}`, "schema", "set", "order.*", "-", target)
 	require.Equal(t, cli.ExitUsage, r.status)
+	require.JSONEq(t, `{"dry_run":true,"topic":"order.*","checked":1000,"mismatches":0,"older_mismatches":1}`,
+		good(t, `{"minProperties":1}`, "schema", "set", "order.*", "-", "--dry-run", "--json", target))
 	r = do(t, `{"minProperties":1}`, "schema", "set", "order.*", "-", target)
 	require.Zero(t, r.status, r.err)
 	require.Contains(t, r.err, "warning: the schema would have rejected 1 older event of quiet topics")

@@ -72,13 +72,14 @@ func (p *Plan) trySchemas(ctx context.Context, log *client.Client) error {
 			return err
 		}
 		var rejected []string
-		checked, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r preview.Mismatch) {
+		newest, older, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r preview.Mismatch) {
 			event := fmt.Sprint("event ", r.ID)
 			if r.Topic != s.Topic {
 				event += " in " + r.Topic
 			}
 			rejected = append(rejected, event+": "+r.Problem)
 		})
+		checked := newest + older
 		switch recent := english.Count(checked, "recent event"); {
 		case err != nil:
 			return fmt.Errorf("trying the schema of %s: %w", s.Topic, err)

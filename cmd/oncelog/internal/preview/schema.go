@@ -32,23 +32,24 @@ type Mismatch struct {
 }
 
 // Schema checks the newest events that the schema of a topic or a prefix would apply to, next to the other schemas. For a
-// prefix, it then checks those of each quiet topic. It calls reject for each event that doesn't match.
+// prefix, it then checks those of each quiet topic. It calls reject for each event that doesn't match. It returns how many
+// events it has checked in each of the two steps.
 func Schema(
 	ctx context.Context, log *client.Client, name string, compiled *schema.Schema, others []oncelog.Schema, reject func(Mismatch),
-) (checked int, err error) {
+) (newest, older int, err error) {
 	isNew := map[string]bool{name: true}
 	for _, other := range others {
 		isNew[other.Topic] = other.Topic == name
 	}
 	t := trial{log: log, compiled: compiled, applies: schema.NewTable(isNew).Find, reject: reject, byTopic: make(map[string]int)}
 	if err := t.check(ctx, oncelog.Query{Allowed: oncelog.TopicPatterns{name}}, triedEvents); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	if !strings.HasSuffix(name, "*") {
-		return t.checked, nil
+	newest = t.checked
+	if strings.HasSuffix(name, "*") {
+		err = t.checkEachTopic(ctx)
 	}
-	err = t.checkEachTopic(ctx)
-	return t.checked, err
+	return newest, t.checked - newest, err
 }
 
 // trial checks stored events against a schema.

@@ -181,23 +181,26 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	if err != nil {
 		return err
 	}
+	// A quiet topic's events may be years old, so they must not stop a script.
+	if older > 0 {
+		c.Say("warning: the schema would have rejected %s of quiet topics; check that their publishers have changed",
+			english.Count(older, "older event"))
+	}
 	result := fmt.Sprintf("Of the newest %s, %s would be rejected.",
 		english.Count(checked, "event"), console.Number(mismatches))
 	switch {
 	case o.DryRun && o.Output == cli.OutputJSON:
-		report := map[string]any{"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches}
+		report := map[string]any{
+			"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches, "older_mismatches": older,
+		}
 		return c.PrintJSON(json.Marshal(report))
 	case o.DryRun:
 		c.Print("%s", result)
 		return nil
-	case mismatches > older:
+	case mismatches > 0:
 		if err := o.Confirm(ctx, c, result); err != nil {
 			return err
 		}
-	// A quiet topic's events may be years old, so they must not stop a script.
-	case mismatches > 0:
-		c.Say("warning: the schema would have rejected %s of quiet topics; check that their publishers have changed",
-			english.Count(older, "older event"))
 	}
 	pending, err := log.SetSchema(ctx, s)
 	if err != nil {
@@ -213,7 +216,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 }
 
 // trySchema checks the newest events that a schema would apply to, and shows the first that don't
-// match. older counts those of the mismatches that are [preview.Mismatch.IsOlder].
+// match. Only older counts the events that are [preview.Mismatch.IsOlder].
 func trySchema(
 	ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema,
 ) (checked, mismatches, older int, err error) {
@@ -227,12 +230,13 @@ func trySchema(
 	}
 	out := cli.NewRows(c, cli.OutputTable, "id", "topic", "problem")
 	defer out.Flush()
-	checked, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r preview.Mismatch) {
-		mismatches++
+	checked, _, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r preview.Mismatch) {
 		if r.IsOlder {
 			older++
+		} else {
+			mismatches++
 		}
-		if mismatches <= cli.Screenful {
+		if mismatches+older <= cli.Screenful {
 			out.AddRow(r.ID, r.Topic, r.Problem)
 		}
 	})

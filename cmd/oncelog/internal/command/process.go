@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
 )
 
 // RunProcess is [Run] with the arguments, the standard streams and the signals of this process.
@@ -13,7 +15,7 @@ func RunProcess() int {
 	// The first signal stops the program in an orderly way. The second one is no longer caught, and
 	// ends it immediately.
 	context.AfterFunc(ctx, stop)
-	return Run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	return Run(serve.OwningSignals(ctx), os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 }
 
 // stopSignals returns the signals that stop the program in an orderly way. A terminal that is

@@ -228,7 +228,7 @@ func serve(ctx context.Context, c *console.Console, o Options) error {
 	c.Err = c.Log
 	o.node.Logger = newLogger(c.Err, o.logLevel, o.logFormat)
 	if !o.node.Temporary {
-		defer surviveHangups(o.node.Logger)()
+		defer surviveHangups(ctx, o.node.Logger)()
 	}
 	if o.pprofAddr != "" {
 		p, err := serveProfiles(ctx, o.pprofAddr)

@@ -8,10 +8,18 @@ import (
 	"syscall"
 )
 
+type ownsSignalsKey struct{}
+
+// OwningSignals returns the context for a command that has its process to itself, and so may change how the process
+// handles signals. Tests run many commands in one process, whose children would inherit such a change.
+func OwningSignals(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownsSignalsKey{}, true)
+}
+
 // surviveHangups logs SIGHUP instead of stopping, until the caller calls stop. That is only for a service: there,
 // the signal comes from a hook that expects a reload, and its supervisor wouldn't restart a node that stops cleanly.
-func surviveHangups(logger *slog.Logger) (stop func()) {
-	if signal.Ignored(syscall.SIGHUP) || hasTerminal() {
+func surviveHangups(ctx context.Context, logger *slog.Logger) (stop func()) {
+	if ctx.Value(ownsSignalsKey{}) == nil || signal.Ignored(syscall.SIGHUP) || hasTerminal() {
 		return func() {}
 	}
 	hangups, ended := make(chan os.Signal, 1), make(chan struct{})

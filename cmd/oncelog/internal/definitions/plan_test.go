@@ -185,6 +185,8 @@ func TestAPlanMentionsOldRulesWithoutDiffering(t *testing.T) {
 	}
 	changed := fileOf(t, strings.Replace(watched, "5", "6", 1))
 	require.Equal(t, "change m balance [5] to [6], with the new rules, which prevents a downgrade to 0.9.0", outline(compare(changed, s)))
+	require.Contains(t, outline(compare(changed, stateOf(fileOf(t, balance)))), "prevents a downgrade", "its first thresholds")
+	require.NotContains(t, outline(compare(changed, stateOf(fileOf(t, "retention.a.max-age = '1y'")))), "downgrade", "a new balance")
 	s.nodes = []oncelog.Member{{Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: int(raftfsm.KindThresholds)}}}
 	require.Contains(t, outline(compare(changed, s)), "with the rules of 0.9.0")
 

@@ -92,7 +92,7 @@ func (p *Plan) noteOnRules(name string) string {
 		return ""
 	case slices.ContainsFunc(p.state.nodes, lacksNewRules):
 		return ", with the rules of 0.9.0, because not all nodes are upgraded"
-	case has != nil && has.HasOldRules():
+	case has != nil: // a new balance would put this note into every cluster's first plan
 		return ", with the new rules, which prevents a downgrade to 0.9.0"
 	}
 	return ""

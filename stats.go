@@ -355,8 +355,8 @@ type Change struct {
 	// that node. Gap is 0 if nobody had to wait at the nodes that responded.
 	Gap time.Duration
 
-	// Name is set for [NodeAway], [NodeBack] and [NodeLevel]: it's the node's name. Behind is how
-	// many log entries the node had to catch up on.
+	// Name is set for [NodeAway], [NodeBack] and [NodeLevel]: it's the node's name. For [LeaderChanged],
+	// it's the node that has reported Gap. Behind is how many log entries the node had to catch up on.
 	Name   string
 	Behind uint64
 }

@@ -28,7 +28,7 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase --where customer~acme --meters --dry-run", cli.ExitGood, "no meter has rows", "2 events and 0 rows")
 	want("erase -t us* --where customer=acme --meters --dry-run", cli.ExitGood,
 		"would erase 1 event and 1 row in 1 meter", "the meter calls keeps its totals", "free what holds reserve")
-	want("erase 1 --dry-run", cli.ExitGood, "erasing refunds nothing", "calls, tokens", "all usage and paid credit")
+	require.NotRegexp(t, "opposite|credit", want("erase 1 --dry-run", cli.ExitGood, "erasing refunds nothing", "calls, tokens"))
 	want("erase --where customer=acme --dry-run", cli.ExitGood, "erasing refunds nothing", "--meters would reset the totals")
 	require.NotContains(t, want("erase -t support --where customer=acme --meters --dry-run", cli.ExitGood), "refunds nothing")
 	type erasedKey struct {

@@ -80,7 +80,8 @@ func (o *eraseOptions) previewMeters(
 	if err != nil && o.meters { // without --meters, an erasure doesn't depend on them
 		return err
 	}
-	var counting, withRows []string
+	var counting []oncelog.Meter
+	var withRows []string
 	for _, m := range all {
 		switch selected := o.selectsRowsOf(&m.Meter); {
 		case selected && o.meters && !o.selectsAllTopicsOf(&m.Meter):
@@ -93,16 +94,15 @@ func (o *eraseOptions) previewMeters(
 			}
 		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.AllTopics().Match):
 		case selected && o.selectsAllTopicsOf(&m.Meter):
-			counting = append(counting, m.Name)
+			counting = append(counting, m.Meter)
 			withRows = append(withRows, m.Name)
 		default:
-			counting = append(counting, m.Name)
+			counting = append(counting, m.Meter)
 			sayWhatStays(c, &m.Meter)
 		}
 	}
 	if len(counting) > 0 {
-		c.Say("warning: erasing refunds nothing, so these meters still count the events: %s; to cancel the events, "+
-			"publish the opposite amounts first, while you can still read them", strings.Join(counting, ", "))
+		warnOfNoRefund(c, counting)
 	}
 	if len(o.rows) > 0 {
 		c.Say("--meters will %s", meter.WhatForgettingResets(o.Query.Where))
@@ -116,14 +116,35 @@ func (o *eraseOptions) previewMeters(
 	return nil
 }
 
+// warnOfNoRefund names the meters that keep counting erased events. Another event can only cancel a sum, not a count.
+func warnOfNoRefund(c *console.Console, meters []oncelog.Meter) {
+	var names, summing []string
+	for _, m := range meters {
+		names = append(names, m.Name)
+		if m.Sum != "" || len(m.Also.Sum) > 0 {
+			summing = append(summing, m.Name)
+		}
+	}
+	warning := "warning: erasing refunds nothing, so these meters still count the events: " + strings.Join(names, ", ")
+	if len(summing) > 0 {
+		warning += "; to cancel the events in " + strings.Join(summing, ", ") +
+			", publish the opposite amounts first, while you can still read them"
+	}
+	c.Say("%s", warning)
+}
+
 // sayWhatStays explains how to remove the texts that a meter keeps of erased events.
 func sayWhatStays(c *console.Console, m *oncelog.Meter) {
 	if len(m.By) == 0 {
 		return
 	}
 	forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
-	c.Say("the meter %s keeps its totals, with the texts of %s; to remove a whole group, "+
-		"including all usage and paid credit, run:\n  %s", m.Name, strings.Join(m.By, ", "), forget)
+	lost := "all its totals"
+	if m.IsBalance() {
+		lost = "all usage and paid credit"
+	}
+	c.Say("the meter %s keeps its totals, with the texts of %s; to remove a whole group, including %s, run:\n  %s",
+		m.Name, strings.Join(m.By, ", "), lost, forget)
 }
 
 func (o *eraseOptions) previewRows(

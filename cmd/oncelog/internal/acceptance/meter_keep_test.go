@@ -34,7 +34,13 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	require.Contains(t, said("meter"), "per minute, kept for 5h")
 	require.Contains(t, said("meter create rpm -t call --window 1m --keep 1h"), "still has --keep 5h; this changes it: oncelog meter keep rpm 1h")
 	require.NotContains(t, said("meter create rpm -t call --window 1m --keep 300m"), "still has")
-	require.Contains(t, said("meter create monthly -t other --window month --keep 18m"), "m means minutes")
+	for _, months := range []string{
+		"meter create monthly -t other --window month --keep 18m", "meter keep monthly 18m --dry-run", "meter keep rpm 1y6m --dry-run",
+		"retention set other --max-age 1y6m --dry-run", "retention set other --max-age 1y --keep-keys 1y6m --dry-run",
+	} {
+		require.Contains(t, said(months), "m means minutes", months)
+	}
+	require.NotContains(t, said("meter keep rpm 90m --dry-run"), "m means minutes")
 	for _, wrong := range []string{"meter keep rpm", "meter keep rpm forever", "meter keep rpm 2"} {
 		require.Equal(t, cli.ExitUsage, do(t, "", args(wrong)...).status, wrong)
 	}

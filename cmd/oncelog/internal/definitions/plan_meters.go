@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
@@ -154,7 +155,5 @@ func keepOf(m oncelog.Meter) time.Duration {
 
 // doubtKeep warns about a keep in minutes, unless the windows are shorter than a day.
 func (p *Plan) doubtKeep(m listed[oncelog.Meter]) {
-	length, err := query.ParseDuration(m.want.Window)
-	isShort := m.want.Window == "minute" || m.want.Window == "hour" || err == nil && length < 24*time.Hour
-	p.doubtMinutes(m.table, "keep", !isShort)
+	p.doubtMinutes(m.table, "keep", !cli.HasShortWindows(&m.want))
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -62,16 +61,11 @@ func keepsLess(from, to oncelog.RetentionRule) bool {
 		isTighter(from.MaxBytes, to.MaxBytes) || isTighter(from.KeepKeys, to.KeepKeys)
 }
 
-var (
-	onlyMinutes = regexp.MustCompile(`^[0-9.]+m$`)
-	// minutesAsMonths matches an m where a date has its months, as in 1y6m or 6m15d.
-	minutesAsMonths = regexp.MustCompile(`y[0-9.]+m($|[^s])|m[0-9.]+[wd]`)
-)
-
-// doubtMinutes warns of an m that probably stands for months. On its own, an m is only doubtful if expectsLong is set.
+// doubtMinutes adds the warning of [cli.DoubtMinutes] for a key.
 func (p *Plan) doubtMinutes(t table, key string, expectsLong bool) {
-	if text, _ := t.values[key].(string); minutesAsMonths.MatchString(text) || expectsLong && onlyMinutes.MatchString(text) {
-		p.warn(t, key, "in %s, m means minutes; for months, write a number of days, such as 90d", text)
+	text, _ := t.values[key].(string)
+	if warning := cli.DoubtMinutes(text, expectsLong); warning != "" {
+		p.warn(t, key, "%s", warning)
 	}
 }
 

@@ -122,6 +122,8 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	var rule oncelog.RetentionRule
 	var dryRun, yes bool
+	maxAge := flagtype.Typed{Value: flagtype.Seconds(&rule.MaxAge)}
+	keepKeys := flagtype.Typed{Value: flagtype.Seconds(&rule.KeepKeys)}
 	cmd := q.Command(&cobra.Command{
 		Use:   "set [TOPIC]",
 		Short: "Set the rule of a topic or a prefix, or the default rule",
@@ -163,6 +165,11 @@ In a duration, m means minutes: for a month, write 30d.`,
 		if strings.Contains(strings.TrimSuffix(rule.Topic, "*"), "*") {
 			c.Say("warning: a * only stands for other text at the end, so this rule is for one topic named %q", rule.Topic)
 		}
+		for _, text := range []string{maxAge.Text, keepKeys.Text} {
+			if warning := cli.DoubtMinutes(text, false); warning != "" {
+				c.Say("warning: %s", warning)
+			}
+		}
 		if dryRun {
 			return previewRetention(ctx, c, q.Output, log, rule)
 		}
@@ -174,13 +181,13 @@ In a duration, m means minutes: for a month, write 30d.`,
 		}
 		return ShowRetention(c, q.Output, []oncelog.RetentionRule{rule})
 	})
-	flagtype.SecondsVar(cmd.Flags(), &rule.MaxAge, "max-age",
+	cmd.Flags().Var(&maxAge, "max-age",
 		"remove events this long after they were stored, such as 12h, 30d, 2w or 1y (365 days)")
 	cmd.Flags().Uint64Var(&rule.MaxEvents, "max-events", 0,
 		"remove the oldest events when a topic has more than this number")
 	cmd.Flags().Var((*flagtype.Size)(&rule.MaxBytes), "max-bytes",
 		"remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
-	flagtype.SecondsVar(cmd.Flags(), &rule.KeepKeys, "keep-keys",
+	cmd.Flags().Var(&keepKeys, "keep-keys",
 		"recognize duplicates for at least this long, and then let their keys expire (default forever)")
 	cmd.Flags().BoolVar(&rule.Forever, "forever", false, "keep all events, whatever a more general rule says")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,6 +61,9 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	plan, keep, err := parseKeep(&m.Meter, text)
 	if err != nil {
 		return err
+	}
+	if warning := cli.DoubtMinutes(text, !cli.HasShortWindows(&m.Meter)); warning != "" {
+		c.Say("warning: %s", warning)
 	}
 	lost, err := countExpiring(ctx, log, &m, plan, keep)
 	switch {
@@ -184,11 +185,9 @@ func warnOfAnotherKeep(c *console.Console, wanted *oncelog.Meter, existing *once
 	c.Say("  %s", shellwords.Join([]string{"oncelog", "meter", "keep", wanted.Name, wanted.Keep}))
 }
 
-// keepWarnings doubts minutes in the keep of a valid definition whose windows are days or longer.
+// keepWarnings doubts minutes in the keep of a valid definition.
 func keepWarnings(m *oncelog.Meter) []string {
-	window, _ := query.MeterWindow(m.Window)
-	isLong := slices.Contains([]string{"day", "week", "month", "year"}, window) || strings.HasSuffix(window, "d")
-	if !isLong || !strings.HasSuffix(m.Keep, "m") {
+	if cli.DoubtMinutes(m.Keep, !cli.HasShortWindows(m)) == "" {
 		return nil
 	}
 	return []string{fmt.Sprintf(`in --keep %s, m means minutes; for months, set a number of days with "oncelog meter keep"`, m.Keep)}

@@ -181,7 +181,7 @@ func TestARestorePrintsTheCommandsThatItLeavesOut(t *testing.T) {
 		"meter create m --topic a --topic b --where x=1 --sum n --by c --by d --window day --zone Europe/Berlin",
 		"meter create several --topic a --zone UTC --also-sum a --also-sum b --min c --max d --avg e --last f",
 		"meter create wallet --topic usage --sum usd --by customer --zone UTC --grants grant --after 0",
-		"meter thresholds wallet --notices billing --percent 80 --percent 95 --balance 2",
+		"meter thresholds wallet --notices billing --percent 80 --percent 95 --balance 2 --new-rules",
 		"meter thresholds wallet --off",
 		"meter forget m --where d=VALUE --reason ticket --yes",
 		"meter remove m --yes",

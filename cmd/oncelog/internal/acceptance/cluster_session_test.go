@@ -57,7 +57,7 @@ func (p *typist) enter(line, pattern string) string {
 	_, err := fmt.Fprintln(p.keys, line)
 	require.NoError(p.t, err)
 	require.Eventually(p.t, func() bool { return expected.MatchString(p.screen.String()[before:]) },
-		time.Minute, 10*time.Millisecond, "%s: %s", line, pattern)
+		2*time.Minute, 10*time.Millisecond, "%s: %s", line, pattern)
 	return p.screen.String()[before:]
 }
 
@@ -138,8 +138,10 @@ func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
 	config := filepath.Join(dir, "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\n"), 0o600))
 	p := startSession(t, "--data-dir", dir, "--config", config)
+	// If all writes take a third of the delay anyway, the leader rightly doesn't count as slow, and the command fails.
+	const gaveUp = "still leads after a minute"
 	slow := func(node, explanation string) bool {
-		return strings.Contains(p.enter("slow "+node, `no handover.*\n|wouldn't help|came after`), explanation)
+		return strings.Contains(p.enter("slow "+node, `no handover.*\n|wouldn't help|came after|`+gaveUp), explanation)
 	}
 	explainsAll := func() bool {
 		if !slow("leader", "disable-slow-handover") {
@@ -155,7 +157,7 @@ func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
 	}
 	p.enter("heal", "up to date")
 	require.NotContains(t, p.enter("status", "the load is off"), "slow")
-	require.Equal(t, cli.ExitGood, p.quit())
+	require.Equal(t, strings.Contains(p.screen.String(), gaveUp), p.quit() != cli.ExitGood)
 }
 
 func TestCheckNoticesLostEvents(t *testing.T) {

@@ -49,6 +49,19 @@ func putIfMarked(ctx context.Context, p place.Place, name string, content io.Rea
 	return err
 }
 
+// confirmMounted repeats the check for the marker after a read. If a mount has just vanished, its files seem lost.
+func (w *writer) confirmMounted(ctx context.Context) error {
+	dir, isDirectory := w.Place.(place.Directory)
+	if !isDirectory {
+		return nil
+	}
+	_, err := w.place.Stat(ctx, marker)
+	if errors.Is(err, fs.ErrNotExist) {
+		return markerMissingIn(dir)
+	}
+	return err
+}
+
 func markerMissingIn(dir place.Directory) error {
 	return fmt.Errorf("the file %s is missing, so the directory isn't mounted, isn't shared by all nodes, or "+
 		"was emptied; if it's the right directory, run: touch %s",

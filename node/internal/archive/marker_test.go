@@ -4,7 +4,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/place"
@@ -23,4 +25,16 @@ func TestAMountThatVanishesDuringARoundGetsNoFile(t *testing.T) {
 	written, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, written)
+}
+
+func TestAMountThatVanishesDuringARoundLosesNoFile(t *testing.T) {
+	t.Parallel()
+	unmounted := place.Directory(t.TempDir())
+	w := &writer{Config: Config{Place: unmounted}, place: watch(unmounted), state: new(state)}
+	_, err := w.list(t.Context())
+	require.ErrorContains(t, err, "isn't mounted")
+
+	w.folder, w.last = newFolder("", Lineage{uuid.New()}, time.Now()), &file{kind: kindSegment}
+	require.ErrorContains(t, w.checkLastFile(t.Context()), "isn't mounted")
+	require.NotNil(t, w.last)
 }

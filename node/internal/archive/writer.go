@@ -121,6 +121,8 @@ func (w *writer) checkLastFile(ctx context.Context) error {
 	}
 	if err == nil {
 		w.noteDamage(w.last.name())
+	} else if err := w.confirmMounted(ctx); err != nil {
+		return err
 	}
 	w.noteLoss("the file " + path)
 	return nil

@@ -64,6 +64,9 @@ func (w *writer) list(ctx context.Context) (found listing, err error) {
 		if found, err = list(ctx, w.place, escapeName(w.ClusterName)); err != nil {
 			return err
 		}
+		if err := w.confirmMounted(ctx); err != nil {
+			return err
+		}
 		return w.examiner.examine(ctx, found.folders)
 	})
 	for _, d := range found.folders {

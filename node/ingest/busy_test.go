@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -144,7 +143,7 @@ func TestManyChecksAndOperationsDoNotWaitBehindBulk(t *testing.T) {
 		clients.Go(func() {
 			for begun := time.Now(); begun.Before(end); begun = time.Now() {
 				ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
-				assert.NoError(t, operate(ctx, c.nodes[0], raftfsm.Operation{Code: raftfsm.RemoveToken, Subject: 1}))
+				require.NoError(t, operate(ctx, c.nodes[0], raftfsm.Operation{Code: raftfsm.RemoveToken, Subject: 1}))
 				cancel()
 				operations.waits = append(operations.waits, time.Since(begun))
 			}

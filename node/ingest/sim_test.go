@@ -197,7 +197,9 @@ func (c *simCluster) apply() {
 		for _, entry := range group {
 			raftfsm.Stamp(entry.data, 1)
 			command, err := raftfsm.Decode(entry.data)
-			assert.NoError(c.t, err)
+			if err != nil {
+				c.t.Error(err)
+			}
 			var results []raftfsm.BatchResult
 			for _, b := range command.Batches {
 				results = append(results, raftfsm.BatchResult{Outcomes: c.applyBatch(b)})

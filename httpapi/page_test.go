@@ -75,7 +75,7 @@ func testPageShowsLabelsOnAPhone(t *testing.T, browser *browsertest.Page) {
 	page.Await(`figure.width < 390 && figure.samples.length > 0`, "true")
 	cut := page.Value(`[...Array(figure.view.bars).keys()].filter((ago) => {
 		figure.origin = null; // draws without a transition
-		figure.show(figure.samples, figure.nodes, [{ at: (figure.samples.at(-1).second - ago) * 1000, to: 'n3', gap_ms: 1234 }]);
+		figure.show(figure.samples, figure.nodes, [{ at: (figure.samples.at(-1).second - ago) * 1000, to: 'n3', name: 'n1', gap_ms: 1234 }]);
 		const row = figure.flags.getBoundingClientRect(), label = figure.flagged.querySelector('text').getBoundingClientRect();
 		return label.left < row.left || label.right > row.right;
 	})`)

@@ -5,7 +5,7 @@ import { dress, h, put, s, set } from './dom.js';
 import { clock, millis, whole } from './format.js';
 
 const views = { near: { step: 1, bars: 120 }, far: { step: 10, bars: 90 } };
-const laneHeight = 54, curveHeight = 50, flagHeight = 20, flagWidth = 270;
+const laneHeight = 54, curveHeight = 50, flagHeight = 20, flagWidth = 230;
 
 // What has the same unit has the same scale: few duplicates look like few.
 const events = ['stored', 'duplicates'];
@@ -275,5 +275,5 @@ function ceiling(n, least) {
 }
 
 function flagText(m) {
-  return m.gap_ms == null ? `${m.to} leads` : `${m.to} leads, ${whole(m.gap_ms)} ms without writes at ${m.name}`;
+  return m.gap_ms == null ? `${m.to} leads` : `${m.to} leads, ${m.name} waited ${whole(m.gap_ms)} ms`;
 }

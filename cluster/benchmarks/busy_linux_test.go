@@ -196,7 +196,7 @@ func (s biller) onRestartedFollower(b *testing.B) turnResult {
 	return s.checkDuring(b, []*cluster.Node{follower}, func() { sleep.For(ctx, turnLength(b)) })
 }
 
-// firstEvents restarts all nodes, and measures their CPU time from then on.
+// firstEvents restarts all nodes, and measures their CPU time after the restart.
 func (s biller) firstEvents(b *testing.B) turnResult {
 	const events = 160_000
 	for _, n := range s.Nodes() {
@@ -278,7 +278,7 @@ func isOverload(err error) bool {
 // bulkLoad is a number of publishers of batches.
 type bulkLoad struct {
 	publishers, batch int
-	// most, if set, is the number of events after which they stop.
+	// most, if set, limits the number of events.
 	most int
 }
 
@@ -310,7 +310,7 @@ type bulkResult struct {
 	failures
 }
 
-// publishBulk sends batches to some nodes until ctx ends, and completes those that it has begun.
+// publishBulk sends batches to some nodes until ctx ends, and completes the batches in progress.
 func (s biller) publishBulk(ctx context.Context, load bulkLoad, nodes []*cluster.Node) *bulkResult {
 	var publishers sync.WaitGroup
 	var begun atomic.Int64
@@ -393,7 +393,7 @@ func (s biller) checkAtFixedTimes(ctx context.Context, nodes []*cluster.Node) *p
 	return p
 }
 
-// millis returns a percentile of the checks, without those that got 429 and so didn't wait.
+// millis returns a percentile of the checks' times. A check that got 429 didn't wait, so it doesn't count.
 func (p *probe) millis(percentile int) float64 {
 	if len(p.all) == 0 {
 		return math.NaN()

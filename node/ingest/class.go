@@ -13,7 +13,7 @@ const (
 	checkBytes = 64 << 10
 )
 
-// class says how urgent a request or a command is. Nodes send these values to their leader, so they must not change.
+// class is the urgency of a request or a command. Nodes send these values to their leader, so they must not change.
 type class int64
 
 const (

@@ -69,8 +69,8 @@ func (p *pacing) mostInFlight(now time.Time) int {
 	return p.leastNeeded()
 }
 
-// leastNeeded goes by the best case. A slow disk delays every entry, but a busy CPU only some, and overlapping doesn't
-// help against that.
+// leastNeeded returns the lowest number in needed. A slow disk delays every entry. A busy CPU only delays some, and
+// more entries in flight wouldn't help then.
 func (p *pacing) leastNeeded() int {
 	least := max(p.needed[0], 1)
 	for _, n := range p.needed {

@@ -159,7 +159,7 @@ func (c *simCluster) submit(ctx context.Context, command []byte) ([]store.Outcom
 	}
 }
 
-// groupOf returns an entry and those that are waiting after it.
+// groupOf returns an entry and the entries that are waiting behind it.
 func groupOf(first *simEntry, waiting chan *simEntry) (group []*simEntry, bytes int) {
 	group, bytes = []*simEntry{first}, len(first.data)
 	for len(waiting) > 0 && len(group) < maxEntries {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // These limits apply to meters.
@@ -28,7 +27,7 @@ const (
 )
 
 // Meter is an aggregation that the cluster keeps up to date. It counts each stored event once, and
-// neither retention nor an erasure lowers its totals. A meter's definition never changes, except for Keep.
+// neither retention nor an erasure lowers its totals. Only Keep and the fields of a [MeterChange] can change later.
 type Meter struct {
 	// Name follows the rules for a consumer's name.
 	Name string
@@ -60,8 +59,12 @@ type Meter struct {
 	// read only returns them with [MeterQuery.Also]. A balance has none.
 	Also MeterFunctions
 	// Keep is how long a row stays after its window has ended, such as "2h" or "30d". With "" or [KeepForever], rows
-	// stay. Unlike the other fields, it can be changed later, so it's ignored if the meter exists.
+	// stay. It's ignored if the meter exists.
 	Keep string
+	// Aliases has other names for the fields of Sum and Also, each as FIELD=ALIAS, such as "usd=cost". The first alias in
+	// which an event has a number counts, and otherwise the field itself. Results keep the field's name. Grants, conditions
+	// and [Thresholds.Of] ignore aliases. A definition without Aliases matches an existing meter with any.
+	Aliases []string
 }
 
 // KeepForever is the value of [Meter.Keep] for rows that never expire.
@@ -94,13 +97,7 @@ func (m *Meter) Validate() error {
 	if invalid, ok := errors.AsType[*ValidationError](CheckConsumerName(m.Name)); ok {
 		f.add("/name", invalid.Fields[0].Detail)
 	}
-	f.check(len(m.Topics) > 0, "/topics", `must name at least one topic; "*" selects all`)
-	for i, topic := range m.Topics {
-		f.add(fmt.Sprintf("/topics/%d", i), nameFault(topic))
-		// Anywhere else, a * would be taken literally, and the meter would count nothing.
-		f.check(!strings.Contains(strings.TrimSuffix(topic, "*"), "*"), fmt.Sprintf("/topics/%d", i),
-			"can only have a * at its end, as in usage.*")
-	}
+	checkMeterTopics(&f, m.Topics)
 	f.check(len(m.By) <= MaxMeterFields, "/by", "has %d fields; at most %d are allowed", len(m.By), MaxMeterFields)
 	f.check(windowText.MatchString(m.Window), "/window",
 		"must be minute, hour, day, week, month, year, or a duration such as 5m, 6h or 14d, not %q", m.Window)
@@ -116,16 +113,15 @@ func (m *Meter) Validate() error {
 	}
 	f.check(m.After == nil || m.IsBalance(), "/after", "needs grants; any other meter counts all stored events")
 	m.checkAlso(&f)
+	checkAliases(&f, m.Aliases)
 	// The stored definition names the default zone, and must be valid too.
-	texts := strings.Join(slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")},
-		m.Also.Sum, m.Also.Min, m.Also.Max, m.Also.Avg, m.Also.Last), " ")
-	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
-	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
+	checkMeterTexts(&f, slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")},
+		m.Also.Sum, m.Also.Min, m.Also.Max, m.Also.Avg, m.Also.Last, m.Aliases))
 	return f.err("meter")
 }
 
 // Aggregation returns the functions, the groups and the windows of the meter's rows, with its
-// conditions, but without Also. To compare a meter with a scan, add the topics.
+// conditions, but without Also and Aliases. To compare a meter with a scan, add the topics.
 func (m *Meter) Aggregation() Aggregation {
 	a := Aggregation{Query: Query{Where: m.Where}, By: m.By, Window: m.Window, Zone: m.Zone}
 	if m.Sum != "" {
@@ -207,6 +203,11 @@ type MeterStatus struct {
 	Thresholds Thresholds
 	// NewRules means that the meter is a balance whose thresholds have the new rules, see [MeterStatus.HasOldRules].
 	NewRules bool
+	// Protected means that removing the meter fails with [ErrRefused], until a [MeterChange] ends the protection.
+	Protected bool
+	// Revisions lists what the meter has read since its creation, starting with the original. The last one has its current
+	// Topics, Where and Aliases. Revisions is nil if these have never changed.
+	Revisions []MeterRevision
 }
 
 // HasOldRules reports whether the meter is a balance whose thresholds have the rules of version 0.9.0. Those can repeat

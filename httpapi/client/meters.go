@@ -33,7 +33,7 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 // background: [Client.AwaitMeter] waits until it can be used.
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
-// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. It's an
+// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if no revision of the meter has this definition. It's an
 // [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter, unless
 // [oncelog.Meter.After] is set, and if a balance can't be built. Like the other
 // methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
@@ -47,6 +47,26 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 		return oncelog.MeterStatus{}, err
 	}
 	r.body, err = wire.AppendMeter(nil, m)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeMeterStatus)
+}
+
+// ChangeMeter changes what a meter reads from now on, or its protection. Its rows, holds, thresholds and statements stay.
+// The first change in a cluster prevents a downgrade to 0.9.0.
+//
+// The error is an [oncelog.ErrInvalid] if the meter can't be changed like this, and an [oncelog.ErrNotReady] until the
+// meter is ready, and all nodes support changes. It's an [errors.ErrUnsupported] if none of the client's nodes does.
+func (c *Client) ChangeMeter(ctx context.Context, name string, change oncelog.MeterChange) (oncelog.MeterStatus, error) {
+	r, err := meterRequest(http.MethodPatch, name, "", nil)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	if err := change.Validate(); err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	r.body, err = wire.AppendMeterChange(nil, change)
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}
@@ -187,7 +207,7 @@ func (c *Client) ForgetRows(ctx context.Context, name string, where []string) (o
 }
 
 // RemoveMeter removes a meter with its rows. The error is an [oncelog.ErrNotFound] if there is no such
-// meter.
+// meter, and an [oncelog.ErrRefused] if it's [oncelog.MeterStatus.Protected].
 func (c *Client) RemoveMeter(ctx context.Context, name string) error {
 	r, err := meterRequest(http.MethodDelete, name, "", nil)
 	if err != nil {

@@ -86,6 +86,10 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "keep a reason for forgetting rows", answer}
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "new_rules"`:
 		return &outdatedError{t, "give thresholds the new rules", answer}
+	case p.Status == http.StatusMethodNotAllowed && r.method == http.MethodPatch && p.Code == "method_not_allowed":
+		return &outdatedError{t, "change or protect a meter", answer}
+	case hasFault(p, "/aliases", unknownField):
+		return &outdatedError{t, "give a meter aliases", answer}
 	case hasFault(p, "/keep", unknownField), lacksMeterPath(keepPath, r, p):
 		return &outdatedError{t, "let a meter's rows expire", answer}
 	case hasFault(p, "/window", "must be hour, day, week, month or year"):

@@ -74,7 +74,7 @@ func (r *request) repeatable() bool {
 // changes reports whether the outcome of the request is unknown if its response is lost. Requests
 // of workers don't count, because the client retries them until it knows.
 func (r *request) changes() bool {
-	return slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodDelete}, r.method) && !r.lasting
+	return slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}, r.method) && !r.lasting
 }
 
 // ask is [Client.do] with a function that decodes the response.

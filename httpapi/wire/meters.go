@@ -16,16 +16,17 @@ const whatMeter = "meter"
 // definitionDocument is an [oncelog.Meter] without its name, which is in the path of a request. It also lacks Also,
 // for which a request is stricter than a response.
 type definitionDocument struct {
-	Name   string                `json:"-"`
-	Topics oncelog.TopicPatterns `json:"topics"`
-	Where  []string              `json:"where,omitempty"`
-	Sum    string                `json:"sum,omitempty"`
-	By     []string              `json:"by,omitempty"`
-	Window string                `json:"window,omitempty"`
-	Zone   string                `json:"zone,omitempty"`
-	Grants string                `json:"grants,omitempty"`
-	After  *uint64               `json:"after,omitempty"`
-	Keep   string                `json:"keep,omitempty"`
+	Name    string                `json:"-"`
+	Topics  oncelog.TopicPatterns `json:"topics"`
+	Where   []string              `json:"where,omitempty"`
+	Sum     string                `json:"sum,omitempty"`
+	By      []string              `json:"by,omitempty"`
+	Window  string                `json:"window,omitempty"`
+	Zone    string                `json:"zone,omitempty"`
+	Grants  string                `json:"grants,omitempty"`
+	After   *uint64               `json:"after,omitempty"`
+	Keep    string                `json:"keep,omitempty"`
+	Aliases []string              `json:"aliases,omitempty"`
 }
 
 // functionsDocument is [oncelog.MeterFunctions].
@@ -38,13 +39,13 @@ type functionsDocument struct {
 }
 
 func newDefinitionDocument(m *oncelog.Meter) definitionDocument {
-	return definitionDocument{m.Name, m.Topics, m.Where, m.Sum, m.By, m.Window, m.Zone, m.Grants, m.After, m.Keep}
+	return definitionDocument{m.Name, m.Topics, m.Where, m.Sum, m.By, m.Window, m.Zone, m.Grants, m.After, m.Keep, m.Aliases}
 }
 
 func (d *definitionDocument) meter(also functionsDocument) oncelog.Meter {
 	return oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
-		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(also), Keep: d.Keep,
+		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(also), Keep: d.Keep, Aliases: d.Aliases,
 	}
 }
 
@@ -69,13 +70,15 @@ type meterDocument struct {
 	RowsOutdated bool               `json:"rows_outdated,omitzero"`
 	Thresholds   oncelog.Thresholds `json:"thresholds,omitzero"`
 	NewRules     bool               `json:"new_rules,omitzero"`
+	Protected    bool               `json:"protected,omitzero"`
+	Revisions    []revisionDocument `json:"revisions,omitempty"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
 		m.Name, newDefinitionDocument(&m.Meter), functionsDocument(m.Also), m.Ready, m.Earlier, m.Examined, m.Rows,
 		m.Refused, m.RefusedHolds, m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning, m.Horizon, m.Paused,
-		m.RowsOutdated, m.Thresholds, m.NewRules,
+		m.RowsOutdated, m.Thresholds, m.NewRules, m.Protected, newRevisionDocuments(m.Revisions),
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -90,6 +93,7 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
 		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated, Thresholds: d.Thresholds, NewRules: d.NewRules,
+		Protected: d.Protected, Revisions: revisionsOf(d.Revisions),
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)

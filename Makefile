@@ -151,7 +151,7 @@ model: ## the state machine against a model of it, CASES random logs (1000)
 
 .PHONY: fixture
 fixture: ## a data directory for the tests of later versions, with the next free number in FORMAT
-	$(if $(FORMAT),,$(error name the next free number in node/testdata, as in "make fixture FORMAT=12"))
+	$(if $(FORMAT),,$(error name the next free number in node/testdata, as in "make fixture FORMAT=13"))
 	ONCELOG_FIXTURE=format-$(FORMAT) $(GO_TEST) ./node -run '^TestWriteFixture$$' -count=1
 
 .PHONY: chaos

@@ -184,7 +184,7 @@ type Receipt struct {
 	// or has no window.
 	Resets time.Time
 	// MeterRemoved means that the event wasn't refused for its amount: the meter of one of its limits was
-	// removed while the event was on its way. Resets is zero then.
+	// removed while the event was on its way, or changed so that it no longer counts the event. Resets is zero then.
 	MeterRemoved bool
 	// Balances is only set for a refused event. It has the [Balance.Amount] at the event's timestamp for each
 	// of its limits on a meter with [Meter.Grants]. If that covers the event, only open holds were in the way.

@@ -390,7 +390,7 @@ func (e *OverLimitError) Error() string {
 		if e.Meter != "" {
 			meter = "the meter " + e.Meter
 		}
-		return fmt.Sprintf("refused: %s was removed while the event was on its way, so its limit couldn't be checked; %s",
+		return fmt.Sprintf("refused: %s was removed or changed while the event was on its way, so its limit couldn't be checked; %s",
 			meter, final)
 	case e.WindowExpired:
 		return "refused: the event's window expired while the event was on its way, so its limit couldn't be checked; " +

@@ -42,6 +42,7 @@ type abilities interface {
 	consumerDefiner
 	forgetter
 	keepSetter
+	meterChanger
 	thresholdSetter
 	newRulesSetter
 	bookkeeper
@@ -188,6 +189,13 @@ func (a *adapter) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.
 		return meters.SetMeterKeep(ctx, name, keep)
 	}
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server keeps all its rows", oncelog.ErrRefused)
+}
+
+func (a *adapter) ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error) {
+	if meters, ok := a.cfg.Meters.(meterChanger); ok {
+		return meters.ChangeMeter(ctx, name, c)
+	}
+	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server can't be changed", oncelog.ErrRefused)
 }
 
 func (a *adapter) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {

@@ -34,6 +34,7 @@ func TestABackendMayLackTheNewerAbilities(t *testing.T) {
 		{"GET", "/aggregate", "", http.StatusNotFound, "can't aggregate"},
 		{"GET", "/meters/m/statement", "", http.StatusNotFound, "has no statement"},
 		{"GET", "/meters/m/history", "", http.StatusNotFound, "has no history"},
+		{"PATCH", "/meters/m", `{"protected":true}`, http.StatusConflict, "can't be changed"},
 		{"PUT", "/meters/m/thresholds?new_rules=true", `{"notices":"n"}`, http.StatusConflict, "doesn't have the new rules"},
 		{"GET", "/erasures/position?topic=order&event_id=e1", "", http.StatusNotFound, "not found"},
 		{"POST", "/cluster/unfence", "{}", http.StatusConflict, "can't be fenced"},

@@ -63,7 +63,7 @@ const (
 		DELETE /tokens/{id}
 		GET POST /erasures
 		GET /erasures/position
-		DELETE /meters/{name}
+		PATCH DELETE /meters/{name}
 		DELETE /meters/{name}/totals
 		PUT /meters/{name}/keep
 		PUT DELETE /meters/{name}/thresholds

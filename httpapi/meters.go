@@ -55,8 +55,8 @@ func (s *Server) meterRoutes() []route {
 	read := need{right: access.Read}
 	return []route{
 		{"/meters", read, methods{"GET": s.meters}},
-		{"/meters/{name}", read.except(rights{"PUT": {access.Define}, "DELETE": {access.Admin}}), methods{
-			"GET": s.meter, "PUT": s.createMeter, "DELETE": s.removeMeter,
+		{"/meters/{name}", read.except(rights{"PUT": {access.Define}, "PATCH": {access.Admin}, "DELETE": {access.Admin}}), methods{
+			"GET": s.meter, "PUT": s.createMeter, "PATCH": s.changeMeter, "DELETE": s.removeMeter,
 		}},
 		{"/meters/{name}/totals", read.except(rights{"DELETE": {access.Admin}}), methods{
 			"GET": s.meterTotals, "DELETE": s.forgetRows,
@@ -128,7 +128,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
 	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
-		m.Window, "grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep)
+		m.Window, "grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep, "aliases", m.Aliases)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
 

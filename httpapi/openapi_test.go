@@ -63,7 +63,7 @@ func TestOpenAPIDocumentHasEveryRoute(t *testing.T) {
 	described := make(map[string]string)
 	for path := range openAPI().get("paths").value {
 		item := openAPI().get("paths", path)
-		for _, method := range []string{"GET, HEAD", "POST", "PUT", "DELETE"} {
+		for _, method := range []string{"GET, HEAD", "POST", "PUT", "PATCH", "DELETE"} {
 			name, _, _ := strings.Cut(strings.ToLower(method), ",")
 			if item.get(name).value != nil {
 				described[path] += method + ", "

@@ -155,7 +155,7 @@ func (s *Server) newRoutes() []route {
 
 // allow returns the methods of a route, for the header Allow.
 func (rt *route) allow() string {
-	methods := []string{"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"}
+	methods := []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"}
 	isMissing := func(m string) bool { return m != "OPTIONS" && rt.handlers[m] == nil }
 	return strings.Join(slices.DeleteFunc(methods, isMissing), ", ")
 }

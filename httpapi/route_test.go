@@ -22,7 +22,7 @@ func TestMethodsOfPaths(t *testing.T) {
 		"/session":                 "GET, HEAD, POST, DELETE, OPTIONS",
 		"/schemas":                 "GET, HEAD, PUT, DELETE, OPTIONS",
 		"/meters":                  "GET, HEAD, OPTIONS",
-		"/meters/{name}":           "GET, HEAD, PUT, DELETE, OPTIONS",
+		"/meters/{name}":           "GET, HEAD, PUT, PATCH, DELETE, OPTIONS",
 		"/meters/{name}/statement": "GET, HEAD, OPTIONS", "/meters/{name}/history": "GET, HEAD, OPTIONS",
 		"/meters/{name}/totals": "GET, HEAD, DELETE, OPTIONS",
 		"/erasures":             "GET, HEAD, POST, OPTIONS",

@@ -178,7 +178,7 @@ func TestPathsNeedARight(t *testing.T) {
 		target := strings.NewReplacer("{file}", "1", "{name}", "1", "{id}", "1").Replace(path)
 		for method := range strings.SplitSeq(allow, ", ") {
 			needed := needed
-			if strings.HasPrefix(path, "/meters") && (method == "PUT" || method == "DELETE") {
+			if strings.HasPrefix(path, "/meters") && (method == "PUT" || method == "PATCH" || method == "DELETE") {
 				needed = "admin"
 			}
 			for right, token := range tokens {

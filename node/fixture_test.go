@@ -140,6 +140,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-9":  raftfsm.KindEras,
 	"format-10": raftfsm.KindThresholds,
 	"format-11": raftfsm.KindNoticeRules,
+	"format-12": raftfsm.KindChanges,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -177,7 +178,7 @@ func TestNoFixtureIsOverwritten(t *testing.T) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, erased events, expired keys, meters, notices, rules for a prefix and forever, and a
+// removed by retention, a schema, erased events, expired keys, changed meters, notices, rules for a prefix and forever, and a
 // consumer with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
 // log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
@@ -225,7 +226,9 @@ func TestWriteFixture(t *testing.T) {
 	require.NoError(t, err)
 	useMeters(t, n)
 	useThresholds(t, n, "wallet", oncelog.Thresholds{Notices: "billing", Balance: []string{"0", "5"}, Percent: []string{"80"}})
+	useChange(t, n, "wallet", oncelog.MeterChange{Topics: []string{"usage", "batch"}, Aliases: []string{"tokens=units"}, Protected: new(true)})
 	useMonths(t, n, clock)
+	useChange(t, n, "tokens", oncelog.MeterChange{Where: []string{"source!=only in the log"}})
 	useThresholds(t, n, "tokens", oncelog.Thresholds{Notices: "only in the log", Total: []string{"100"}})
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
@@ -321,6 +324,12 @@ func useEras(a ager) {
 func useThresholds(t *testing.T, n *Node, meter string, thresholds oncelog.Thresholds) {
 	t.Helper()
 	_, err := n.SetThresholds(t.Context(), meter, thresholds)
+	require.NoError(t, err)
+}
+
+func useChange(t *testing.T, n *Node, meter string, change oncelog.MeterChange) {
+	t.Helper()
+	_, err := n.ChangeMeter(t.Context(), meter, change)
 	require.NoError(t, err)
 }
 

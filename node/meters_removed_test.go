@@ -31,14 +31,14 @@ func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {
 	ingest.SetOutcome(&first, outcomes[0])
 	limits.Complete(&first, 0, &outcomes[0])
 	require.ErrorIs(t, first.Err(), oncelog.ErrOverLimit)
-	require.EqualError(t, first.Err(), "refused: the meter tokens was removed while the event was on its way, "+
+	require.EqualError(t, first.Err(), "refused: the meter tokens was removed or changed while the event was on its way, "+
 		"so its limit couldn't be checked; to try again, use a new event_id")
 	require.Zero(t, first.Resets, "waiting for the next window wouldn't help")
 
 	// A retry gets the same reason, even from a new meter with that name.
 	_, _, err = n.CreateMeter(ctx, tokensMeter)
 	require.NoError(t, err)
-	const reason = "was removed while the event was on its way"
+	const reason = "was removed or changed while the event was on its way"
 	caller{t, n}.want("POST /publish", usageJSON("late", `{}`, ""), 402, `"code":"over_limit"`, `"meter_removed":true`, reason)
 	c, err := client.New([]string{"http://" + n.Addr()})
 	require.NoError(t, err)

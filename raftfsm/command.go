@@ -70,10 +70,12 @@ const (
 	KindThresholds Kind = 15
 	// KindNoticeRules is a KindThresholds that may also give a balance thresholds with the new rules.
 	KindNoticeRules Kind = 16
+	// KindChanges is a KindNoticeRules that may also change or protect a meter, and create one with aliases.
+	KindChanges Kind = 17
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindNoticeRules
+	LatestKind = KindChanges
 )
 
 // The layout of a command, in big endian:

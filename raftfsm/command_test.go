@@ -176,7 +176,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
 		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds, KindBalances,
-			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules:
+			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules, KindChanges:
 			if len(c.Batches) > 1 || c.Kind != KindOf(command(c.Batches[0], 0)) {
 				return // command encodes one batch
 			}

@@ -110,6 +110,7 @@ var traces = map[Kind]func(*machine) bool{
 	KindEras:        (*machine).usesEras,
 	KindThresholds:  func(m *machine) bool { return countWatched(m.meters) > 0 },
 	KindNoticeRules: func(m *machine) bool { return m.version >= version.NoticeRules },
+	KindChanges:     func(m *machine) bool { return m.version >= version.Changes },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

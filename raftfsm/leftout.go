@@ -84,14 +84,22 @@ func (l *LeftOut) addBatch(e *LeftOutEntry, operations []Operation) {
 	}
 }
 
-// follow keeps the meters up to date. It returns false for a definition that has created no meter, and for thresholds
-// that were rejected.
+// follow keeps the meters up to date. It returns false for a definition that has created no meter, for a change
+// without an effect, and for what was rejected.
 func (l *LeftOut) follow(o *Operation) bool {
 	hasTopic := func(name string) bool { return l.newTopics[name] || l.store.HasTopic(name) }
 	d := draft{machine: machine{meters: l.meters, hasTopic: hasTopic}}
+	d.isMeterReady = func(uint32) bool { return true } // the proposer has checked that
 	switch o.Code {
 	case RemoveMeter:
+		if m := l.meters.Numbered(o.Subject); m != nil && m.Protected {
+			return false
+		}
 		l.meters = l.meters.Without(o.Subject)
+	case ChangeMeter:
+		d.changeMeter(o)
+		l.meters = d.meters
+		return len(d.step.Meters) > 0
 	case CreateMeter:
 		d.createMeter(o)
 		l.meters = d.meters

@@ -40,6 +40,10 @@ func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutCh
 		if m := l.meters.Numbered(o.Subject); m != nil {
 			c.Args = commandLine("meter remove", nil, m.Name)
 		}
+	case ChangeMeter:
+		if m := l.meters.Numbered(o.Subject); m != nil {
+			c.Args = commandLine("meter change", changeFlags(o.meterChange()), m.Name)
+		}
 	case SetKeep:
 		if m := l.meters.Numbered(o.Subject); m != nil {
 			c.Args = commandLine("meter keep", nil, m.Name, o.keepText())
@@ -126,10 +130,28 @@ func meterCommand(m oncelog.Meter) []string {
 		flagFor("by", m.By...), flagFor("window", m.Window), flagFor("zone", m.Zone), flagFor("grants", m.Grants))
 	flags = slices.Concat(flags, flagFor("also-sum", m.Also.Sum...), flagFor("min", m.Also.Min...),
 		flagFor("max", m.Also.Max...), flagFor("avg", m.Also.Avg...), flagFor("last", m.Also.Last...), flagFor("keep", m.Keep))
+	flags = append(flags, flagFor("alias", m.Aliases...)...)
 	if m.After != nil {
 		flags = append(flags, "--after", fmt.Sprint(*m.After))
 	}
 	return commandLine("meter create", flags, m.Name)
+}
+
+func changeFlags(c oncelog.MeterChange) []string {
+	list := func(name string, values []string) []string {
+		if values != nil && len(values) == 0 {
+			return []string{"--" + name, ""}
+		}
+		return flagFor(name, values...)
+	}
+	flags := slices.Concat(list("topic", c.Topics), list("where", c.Where), list("alias", c.Aliases))
+	switch {
+	case c.Protected == nil:
+		return flags
+	case *c.Protected:
+		return append(flags, "--protect")
+	}
+	return append(flags, "--protect=false")
 }
 
 func thresholdFlags(o *Operation) []string {

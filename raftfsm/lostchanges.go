@@ -67,6 +67,8 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 		return fmt.Sprintf("create the meter %q", m.Name), 0
 	case RemoveMeter:
 		return "remove " + describeMeter(meters, o.Subject), 0
+	case ChangeMeter:
+		return describeChange(o.meterChange(), describeMeter(meters, o.Subject)), 0
 	case SetKeep:
 		return fmt.Sprintf("set the keep of %s to %s", describeMeter(meters, o.Subject), o.keepText()), 0
 	case SetThresholds:
@@ -95,6 +97,32 @@ func describeMeter(meters meter.Set, number uint32) string {
 		return fmt.Sprintf("the meter %q", m.Name)
 	}
 	return "a meter" // it was created after the state that is known here
+}
+
+// describeChange leaves out the conditions themselves, which may name a customer.
+func describeChange(c oncelog.MeterChange, meter string) string {
+	var fields, parts []string
+	if c.Topics != nil {
+		fields = append(fields, "topics")
+	}
+	if c.Where != nil {
+		fields = append(fields, "conditions")
+	}
+	if c.Aliases != nil {
+		fields = append(fields, "aliases")
+	}
+	if fields != nil {
+		parts = append(parts, fmt.Sprintf("change %s (%s) before you copy the events that followed", meter, strings.Join(fields, ", ")))
+		meter = "it"
+	}
+	switch {
+	case c.Protected == nil:
+	case *c.Protected:
+		parts = append(parts, "protect "+meter)
+	default:
+		parts = append(parts, "stop protecting "+meter)
+	}
+	return strings.Join(parts, ", and ")
 }
 
 func describeErasure(e ErasurePlan) (text string, position uint64) {

@@ -58,8 +58,11 @@ type machine struct {
 	// stamp is the leader's clock in the entry that is being applied.
 	stamp int64
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
-	// machine of an FSM has it.
+	// machine of an FSM has it. The positions of its revisions may be missing, so no result may depend on them.
 	meters meter.Set
+	// isMeterReady is [store.Store.IsMeterReady]. Whatever makes a meter ready ends its transaction, so all nodes get the
+	// same result.
+	isMeterReady func(number uint32) bool
 	// version is [store.Store.Version], with the changes of the transaction in progress. No result depends on the
 	// versions before [version.Holds], so it needn't tell those apart.
 	//
@@ -121,6 +124,7 @@ func loadMachine(s metadata) (*machine, error) {
 func (m *machine) mirror(s *store.Store) {
 	m.erased = s.Erased()
 	m.meters = s.MeterSet()
+	m.isMeterReady = s.IsMeterReady
 	m.version = s.Version()
 	m.keyHorizon = s.KeyHorizon
 }

@@ -73,6 +73,9 @@ func checkMeter(o *Operation) error {
 	if !m.IsClassic() { // earlier versions would ignore its functions and its keep, or reject its window
 		o.kind = KindFunctions
 	}
+	if len(m.Aliases) > 0 { // earlier versions would ignore them
+		o.kind = KindChanges
+	}
 	return nil
 }
 
@@ -114,6 +117,9 @@ func (d *draft) createMeter(o *Operation) {
 	}
 	d.raiseTo(version.ForMeter(m))
 	d.meters = d.meters.With(m)
+	if len(m.Aliases) > 0 {
+		d.useEras() // the version for aliases includes them
+	}
 	d.noteGrantTopics()
 	d.result = 1
 	d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
@@ -124,6 +130,10 @@ func createsBalance(step store.Step) bool {
 }
 
 func (d *draft) removeMeter(o *Operation) {
+	if m := d.meters.Numbered(o.Subject); m != nil && m.Protected {
+		d.reject(ErrMeterProtected)
+		return
+	}
 	d.deleteRows(meter.PrefixOf(o.Subject), store.MeterChange{Remove: o.Subject})
 	d.meters = d.meters.Without(o.Subject)
 }

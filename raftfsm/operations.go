@@ -53,7 +53,7 @@ const (
 	EraseEvents OperationCode = 12
 	// CreateMeter creates a meter, see [NewCreateMeter].
 	CreateMeter OperationCode = 13
-	// RemoveMeter removes the meter Subject.
+	// RemoveMeter removes the meter Subject, unless it's protected.
 	RemoveMeter OperationCode = 14
 	// ForgetRows removes rows of the meter Subject, see [NewForgetRows].
 	ForgetRows OperationCode = 15
@@ -73,6 +73,8 @@ const (
 	SetThresholds OperationCode = 22
 	// SetNewRules is SetThresholds for a balance that gets the new rules, see [NewSetNewRules].
 	SetNewRules OperationCode = 23
+	// ChangeMeter changes or protects the meter Subject, see [NewChangeMeter].
+	ChangeMeter OperationCode = 24
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -112,6 +114,7 @@ var declarations = map[OperationCode]declaration{
 	ChangeEra:      {KindEras, checkEraChange, (*draft).changeEra, false},
 	SetThresholds:  {KindThresholds, checkThresholds, (*draft).setThresholds, false},
 	SetNewRules:    {KindNoticeRules, checkThresholds, (*draft).setThresholds, false},
+	ChangeMeter:    {KindChanges, checkMeterChange, (*draft).changeMeter, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
@@ -248,6 +251,7 @@ var rejections = []error{
 	ErrTooManyMeters, ErrMeterFixed, ErrUnknownMeter,
 	ErrGrantsTaken, ErrGrantsStored, ErrGrantsExpired,
 	ErrTooManyWatched, ErrNoticesAsGrants, errBadThresholds,
+	ErrMeterProtected, ErrBadChange,
 }
 
 // IsRejection reports whether err means that operations weren't applied, and never will be.

@@ -19,7 +19,7 @@ var (
 	ErrTooManyWatched = fmt.Errorf("%d meters have thresholds already", oncelog.MaxMetersWithThresholds)
 	// ErrNoticesAsGrants means that one topic would have both notices and grants.
 	ErrNoticesAsGrants = errors.New("a topic can't have both notices and grants")
-	// errBadThresholds means that the proposer hasn't called [meter.NormalizeThresholds].
+	// errBadThresholds means that the proposer hasn't called [meter.NormalizeThresholds], or that the meter has changed since.
 	errBadThresholds = errors.New("the meter can't have these thresholds")
 )
 
@@ -93,8 +93,7 @@ func (d *draft) setThresholds(o *Operation) {
 	}
 	d.raiseTo(version.ForThresholds(after))
 	d.useEras() // that version includes them
-	d.meters.All = slices.Clone(d.meters.All)
-	d.meters.All[slices.Index(d.meters.All, before)] = after
+	d.replaceMeter(before, after)
 	d.step.Meters = append(d.step.Meters, store.MeterChange{SetThresholds: after})
 }
 

@@ -15,12 +15,24 @@ func (r *Runner) explainWhatRemains(ctx context.Context, row *accountRow, page *
 	if !isTrimmed && !errors.Is(err, oncelog.ErrRefused) {
 		return oncelog.BalanceHistory{}, err
 	}
-	gap := r.store.LastMissing(row.meter.AllTopics(), row.through)
+	gap := r.lastMissing(row)
 	if gap < row.account.First {
 		return oncelog.BalanceHistory{}, err // no event is missing, so counting back would be just as wrong
 	}
 	page.restart(oncelog.ByIDDescending)
 	return r.rewind(ctx, row, page, gap)
+}
+
+// lastMissing returns the last position at which an event of a row's balance may be missing, or 0.
+func (r *Runner) lastMissing(row *accountRow) (gap uint64) {
+	for i, revision := range row.meter.Revisions() {
+		last := r.store.LastMissing(append(revision.Topics, row.meter.Grants), row.through)
+		// The balance never had the events of a topic from before that topic was added.
+		if i == 0 || last > revision.After {
+			gap = max(gap, last)
+		}
+	}
+	return gap
 }
 
 // rewind counts back from the group's row. No event is missing after the position gap.
@@ -39,7 +51,7 @@ func (r *Runner) rewind(ctx context.Context, row *accountRow, page *historyPage,
 		}
 	}
 	// The scan silently leaves out what is removed or erased while it runs.
-	latest := r.store.LastMissing(row.meter.AllTopics(), row.through)
+	latest := r.lastMissing(row)
 	if latest > gap {
 		dropFiguresThrough(page.lines, latest)
 		return oncelog.BalanceHistory{Partial: true, MissingThrough: latest}, nil

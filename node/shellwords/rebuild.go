@@ -17,6 +17,9 @@ func RebuildBalance(m *oncelog.MeterStatus, name string) string {
 		words = append(words, "--where", condition)
 	}
 	words = append(words, "--sum", m.Sum)
+	for _, alias := range m.Aliases {
+		words = append(words, "--alias", alias)
+	}
 	for _, field := range m.By {
 		words = append(words, "--by", listItem(field))
 	}

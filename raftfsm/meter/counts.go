@@ -190,6 +190,11 @@ func (s *State) Status() oncelog.MeterStatus {
 	status.After = nil // a position means nothing in another log, to which a program may copy the definition
 	status.Topics = slices.Clone(s.Topics)
 	status.Where = slices.Clone(s.Where)
+	status.Aliases = slices.Clone(s.Aliases)
+	status.Protected = s.Protected
+	if s.IsRevised() {
+		status.Revisions = s.Revisions()
+	}
 	status.By = slices.Clone(s.By)
 	status.Also = s.Also.Clone()
 	status.Keep = "" // the definition only has the first value

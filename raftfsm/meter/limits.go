@@ -90,7 +90,7 @@ type Reason uint8
 const (
 	// OverLimit means that the event would have taken its row above the limit.
 	OverLimit Reason = 1
-	// Unmeasured means that the meter couldn't measure the event, because it had been removed.
+	// Unmeasured means that the meter couldn't measure the event, because it had been removed or changed.
 	Unmeasured Reason = 2
 	// Expired means that the meter no longer kept the window of the event or hold.
 	Expired Reason = 8

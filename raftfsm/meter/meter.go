@@ -12,8 +12,9 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
 )
 
-// Meter is a definition that is ready for use. It never changes.
+// Meter is a definition that is ready for use. It never changes: a change returns a copy.
 type Meter struct {
+	// Meter and Plan are those of the current revision.
 	oncelog.Meter
 	// Number identifies the meter in rows, limits and commands. It's never reused, so nothing that was
 	// meant for a removed meter can reach a new one with the same name.
@@ -35,6 +36,13 @@ type Meter struct {
 	// Thresholds is nil if the meter has none. EncodedThresholds is what was passed to [Meter.WithThresholds].
 	Thresholds        *notice.Thresholds
 	EncodedThresholds []byte
+	// Protected means that the meter can't be removed.
+	Protected bool
+	// EncodedChanges is the argument for [Meter.WithChanges], or nil if the meter is as it was created.
+	EncodedChanges []byte
+
+	// revisions starts with the original. It's nil until the first revision is added.
+	revisions []revision
 }
 
 // definition is a meter in commands and in the store, as JSON.
@@ -56,6 +64,8 @@ type definition struct {
 	Keep string    `json:"keep,omitempty"`
 	// Horizon is a time in the first window to count, in nanoseconds since 1970. It needs Keep.
 	Horizon *int64 `json:"horizon,omitempty"`
+
+	Aliases []string `json:"aliases,omitempty"`
 
 	// Created must only affect warnings, because versions up to 0.8.0 store it but ignore it.
 	Created time.Time `json:"created,omitzero"`
@@ -101,7 +111,7 @@ func define(m *oncelog.Meter, statements bool, horizon *int64) ([]byte, error) {
 	d := definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
 		Window: window, Zone: zone.String(), Offsets: eval.OffsetsOf(zone),
-		Statements: statements, After: m.After, Also: functions(m.Also),
+		Statements: statements, After: m.After, Also: functions(m.Also), Aliases: m.Aliases,
 	}
 	if m.Keep != oncelog.KeepForever {
 		d.Keep = m.Keep
@@ -150,7 +160,7 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	}
 	m := &Meter{Number: number, Statements: d.Statements, Created: d.Created, Definition: slices.Clone(data), Meter: oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
-		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(d.Also), Keep: d.Keep,
+		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(d.Also), Keep: d.Keep, Aliases: d.Aliases,
 	}}
 	if d.Statements && !m.IsBalance() || d.After != nil && !d.Statements {
 		return nil, fmt.Errorf("the meter %q: after needs statements, and statements need grants", d.Name)
@@ -204,12 +214,13 @@ func (m *Meter) IsClassic() bool {
 
 // CountsLike reports whether two meters have the same definition. The order of topics and conditions
 // doesn't matter, and neither do Keep and an update of the zone's rules. Services repeat their definition at each
-// start, so if other has no After, it matches a balance with any, with or without statements.
+// start, so if other has no After, it matches a balance with any, with or without statements. For the same reason, it
+// may match any revision of m, and one with any aliases if it has none.
 func (m *Meter) CountsLike(other *Meter) bool {
 	if other.After != nil && (m.After == nil || *m.After != *other.After) {
 		return false
 	}
-	return haveSameTexts(m.Topics, other.Topics) && haveSameTexts(m.Where, other.Where) && m.Sum == other.Sum &&
+	return m.hasReadLike(&other.Meter) && m.Sum == other.Sum &&
 		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone && m.Grants == other.Grants &&
 		slices.Equal(m.Also.List(), other.Also.List()) // their order is that of a row's values
 }

@@ -15,10 +15,11 @@ type Replay struct {
 	// HasLowered means that it has counted a negative grant of an allowance.
 	HasLowered bool
 
-	meter             *Meter
-	group             eval.Group
-	gauge, grantGauge *eval.Gauge
-	reading           eval.Reading
+	meter      *Meter
+	group      eval.Group
+	gauge      pastGauge
+	grantGauge *eval.Gauge
+	reading    eval.Reading
 	// line is the last event's line without its amounts, and creditBefore the credit before that event.
 	line         oncelog.HistoryLine
 	creditBefore eval.Amount
@@ -26,7 +27,7 @@ type Replay struct {
 
 // NewReplay returns a replay for a group of a meter with Statements.
 func (m *Meter) NewReplay(group eval.Group) *Replay {
-	return &Replay{meter: m, group: group, gauge: m.Plan.NewGauge(), grantGauge: m.GrantPlan.NewGauge()}
+	return &Replay{meter: m, group: group, gauge: m.newPastGauge(), grantGauge: m.GrantPlan.NewGauge()}
 }
 
 // Add applies the next event of the meter's topics or grants, and reports whether the group's account counts it.
@@ -80,7 +81,7 @@ func (r *Replay) addGrant(e *eval.Event, processedAt time.Time) bool {
 }
 
 func (r *Replay) addUsage(e *eval.Event) bool {
-	matches := r.gauge.Read(e, &r.reading)
+	matches := r.gauge.read(e, &r.reading)
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false
 	}

@@ -17,10 +17,11 @@ import (
 // The credit may have paid for that usage. Or the overage is older than an upgrade from 15 to 20, which has then paid.
 // So the credit before that usage is unknown.
 type Rewind struct {
-	meter             *Meter
-	group             eval.Group
-	gauge, grantGauge *eval.Gauge
-	reading           eval.Reading
+	meter      *Meter
+	group      eval.Group
+	gauge      pastGauge
+	grantGauge *eval.Gauge
+	reading    eval.Reading
 
 	// first is [Account.First], and gap the last position at which an event may be missing.
 	first, gap uint64
@@ -78,7 +79,7 @@ func (a *pastAllowance) left() figure {
 // from the same commit as the state. No event of the meter's topics or grants may be missing after the position gap.
 func (s *State) NewRewind(group eval.Group, a *Account, gap uint64) *Rewind {
 	r := &Rewind{
-		meter: s.Meter, group: group, gauge: s.Plan.NewGauge(), grantGauge: s.GrantPlan.NewGauge(),
+		meter: s.Meter, group: group, gauge: s.newPastGauge(), grantGauge: s.GrantPlan.NewGauge(),
 		first: a.First, gap: gap, skipped: s.SkippedGrants, credit: known(a.Credit),
 	}
 	for _, kept := range a.Allowances {
@@ -194,7 +195,7 @@ func (r *Rewind) mayHaveSkipped(id uint64, g *Grant) bool {
 }
 
 func (r *Rewind) undoUsage(e *eval.Event, line *oncelog.HistoryLine) bool {
-	matches := r.gauge.Read(e, &r.reading)
+	matches := r.gauge.read(e, &r.reading)
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false
 	}

@@ -50,6 +50,12 @@ func MeterDoubts(m *oncelog.Meter) []oncelog.Warning {
 			warnings = append(warnings, w)
 		}
 	}
+	for _, name := range aliasNames(m) {
+		for _, w := range Doubts(oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of(name)}}) {
+			w.Parameter = "aliases"
+			warnings = append(warnings, w)
+		}
+	}
 	return warnings
 }
 

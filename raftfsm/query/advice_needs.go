@@ -2,17 +2,18 @@ package query
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // NeededFields returns the fields of a payload without which a valid meter would skip an event, or count it
-// in another row. Each is a path whose names and indexes are joined by dots.
+// in another row, and the aliases of its amounts. Each is a path whose names and indexes are joined by dots.
 func NeededFields(m *oncelog.Meter) (paths []string) {
 	var fields []eval.Field
 	also := &m.Also
-	for _, text := range slices.Concat([]string{m.Sum}, m.By, also.Sum, also.Min, also.Max, also.Avg, also.Last) {
+	for _, text := range slices.Concat([]string{m.Sum}, m.By, also.Sum, also.Min, also.Max, also.Avg, also.Last, aliasNames(m)) {
 		if f, err := eval.ParseField(text); err == nil { // a meter that only counts has no Sum
 			fields = append(fields, f)
 		}
@@ -29,4 +30,13 @@ func NeededFields(m *oncelog.Meter) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// aliasNames returns the other name in each of a valid meter's aliases.
+func aliasNames(m *oncelog.Meter) (names []string) {
+	for _, text := range m.Aliases {
+		_, name, _ := strings.Cut(text, "=")
+		names = append(names, name)
+	}
+	return names
 }

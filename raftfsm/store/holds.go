@@ -146,7 +146,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 	request := meter.Request{Holder: holder, Deadline: now + ttl, Timestamp: e.record.Timestamp()}
 	for _, limit := range limits {
 		m := t.meters.find(limit.Meter)
-		// The node that received the hold has checked this, but the meter may be gone since.
+		// The node that received the hold has checked this, but the meter may be gone or changed since.
 		// A negative hold would make room for other events, although it may never be settled.
 		if !m.measures() || (eval.Amount{}).Exceeds(m.reading.Amount) {
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}

@@ -30,6 +30,7 @@ const (
 const (
 	metaAnchor       = 'a'
 	metaApplied      = 's'
+	metaChanges      = 'v'
 	metaCleaned      = 'l'
 	metaCounts       = 'c'
 	metaDefinition   = 'd'

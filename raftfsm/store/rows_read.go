@@ -26,7 +26,8 @@ type HeldVisitor func(window int64, group eval.Group, held eval.Amount) error
 
 // ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
 // state and the id of the last event, from the same commit as the rows. If the meter has been removed,
-// the error is an [oncelog.ErrNotFound]. If the selection has expired windows, it's [ErrHorizonMoved].
+// the error is an [oncelog.ErrNotFound]. If the selection has expired windows, it's [ErrHorizonMoved]. If m is
+// outdated, it's [ErrMeterChanged].
 func (s *Store) ReadRows(
 	ctx context.Context, m *meter.Meter, selection *eval.Selection, visit RowVisitor,
 ) (state meter.State, last uint64, err error) {
@@ -68,6 +69,9 @@ func (s *Store) ReadRowsWithin(
 		}
 		if !found {
 			return none, fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
+		}
+		if err := checkUnchanged(it, &applied, m); err != nil {
+			return none, err
 		}
 		if selection.ReachesBefore(counts.Retention.Oldest()) {
 			return none, ErrHorizonMoved

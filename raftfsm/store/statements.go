@@ -50,12 +50,19 @@ func (s *Store) ReadMonth(
 	defer s.drop(gen)
 
 	return iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (meter.Progress, error) {
+		applied, err := readAppliedState(it)
+		if err != nil {
+			return meter.Progress{}, err
+		}
 		counts, found, err := readCounts(it, m.Number)
 		if err != nil {
 			return meter.Progress{}, err
 		}
 		if !found {
 			return meter.Progress{}, fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
+		}
+		if err := checkUnchanged(it, &applied, m); err != nil {
+			return meter.Progress{}, err
 		}
 		r := monthReader{rows: it, selection: selection, month: month, visit: visit}
 		r.elapsed = meter.Period{Starts: (month - 1).End(m.Location), Expires: month.End(m.Location)}

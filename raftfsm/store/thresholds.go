@@ -25,14 +25,17 @@ func (s *Step) noticeTopics() (topics []string) {
 	return topics
 }
 
-// setThresholds replaces an existing meter with a copy that has other thresholds.
+// setThresholds gives an existing meter the thresholds of the state machine's copy.
 func (t *txn) setThresholds(m *meter.Meter) error {
 	t.applied.raiseTo(version.ForThresholds(m))
 	live := t.meters.find(m.Number)
 	if err := t.deleteThresholds(live.Meter); err != nil {
 		return err
 	}
-	live.Meter = m
+	// Only the store's copy has the positions of the revisions.
+	watched := *live.Meter
+	watched.Thresholds, watched.EncodedThresholds = m.Thresholds, m.EncodedThresholds
+	live.Meter = &watched
 	live.noticeReader = m.Thresholds.NewReader()
 	if m.Thresholds == nil {
 		return nil

@@ -216,7 +216,7 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 		a.meters.holds += hashEntry(key, value)
 		return nil
 	case kindMeta:
-		if len(key) >= 2 && (key[1] == metaDefinition || key[1] == metaCounts || key[1] == metaThresholds) {
+		if len(key) >= 2 && slices.Contains([]byte{metaDefinition, metaCounts, metaThresholds, metaChanges}, key[1]) {
 			a.meters.entries += hashEntry(key, value)
 		}
 		if len(key) < 2 || key[1] != metaAnchor {

@@ -15,17 +15,31 @@ import (
 
 // explainFixed returns the error for a valid definition whose name belongs to a meter with another one.
 func (s *Service) explainFixed(ctx context.Context, wanted *oncelog.Meter) error {
-	var what, loss string
+	what, remedy := "", "choose a new name, or remove the meter first"
 	// Without the existing meter, which may have been removed in the meantime, the error is still right.
 	if existing, err := s.meter(ctx, wanted.Name, oncelog.Linearizable); err == nil {
 		what = strings.Join(differences(existing, wanted), "; ")
-		loss = s.lossOfReplacing(existing, wanted)
+		remedy = s.remedyForFixed(existing, wanted)
 	}
 	if what != "" {
 		what = " (" + what + ")"
 	}
-	return fmt.Errorf("%w: the meter %s has another definition%s; choose a new name, or remove the meter first%s",
-		oncelog.ErrFixed, wanted.Name, what, loss)
+	return fmt.Errorf("%w: the meter %s has another definition%s; %s", oncelog.ErrFixed, wanted.Name, what, remedy)
+}
+
+// remedyForFixed says how to get the wanted meter in place of the existing one.
+func (s *Service) remedyForFixed(existing *meter.State, wanted *oncelog.Meter) string {
+	remedy := "choose a new name"
+	if !existing.Protected {
+		remedy += ", or remove the meter first" + s.lossOfReplacing(existing, wanted)
+	}
+	// An empty list must clear the conditions, unlike nil.
+	change := oncelog.MeterChange{Topics: wanted.Topics, Where: append([]string{}, wanted.Where...), Aliases: wanted.Aliases}
+	changed, err := existing.Changed(change, 0)
+	if err == nil && differences(&meter.State{Meter: changed, Counts: existing.Counts}, wanted) == nil {
+		remedy += `; "oncelog meter change" can change it for new events`
+	}
+	return remedy
 }
 
 // lossOfReplacing returns the end of a sentence about what a new meter couldn't count, or "".
@@ -33,6 +47,9 @@ func (s *Service) lossOfReplacing(existing *meter.State, wanted *oncelog.Meter) 
 	if existing.IsBalance() && wanted.IsBalance() {
 		if _, last := s.Store.RemovedFrom(existing.AllTopics()); existing.IsReady() && last > existing.CountsAfter() {
 			return ", but a new balance would lack the current amounts, because retention has removed some of their events"
+		}
+		if existing.IsRevised() {
+			return ", but a new balance would read all events with one definition, unlike this one"
 		}
 		return ""
 	}
@@ -56,6 +73,9 @@ func differences(existing *meter.State, wanted *oncelog.Meter) (all []string) {
 	}
 	add("topics", setText(existing.Topics), setText(wanted.Topics))
 	add("where", setText(existing.Where), setText(wanted.Where))
+	if len(wanted.Aliases) > 0 {
+		add("aliases", listText(existing.Aliases), listText(wanted.Aliases))
+	}
 	add("sum", valueText(existing.Sum), valueText(wanted.Sum))
 	add("also", listText(existing.Also.List()), listText(wanted.Also.List()))
 	add("by", listText(existing.By), listText(wanted.By))

@@ -22,10 +22,14 @@ func (s *Service) Forget(ctx context.Context, f oncelog.Forgetting, by string) (
 	if err := f.Validate(); err != nil {
 		return done, err
 	}
-	m, err := s.meter(ctx, f.Meter, oncelog.Linearizable)
-	if err != nil {
-		return done, err
-	}
+	err = s.withCurrent(ctx, f.Meter, oncelog.Linearizable, func(m *meter.State) error {
+		done, err = s.forget(ctx, m, f, by)
+		return err
+	})
+	return done, err
+}
+
+func (s *Service) forget(ctx context.Context, m *meter.State, f oncelog.Forgetting, by string) (done oncelog.Forgotten, err error) {
 	selection, err := m.Plan.SelectToForget(f.Where)
 	if err != nil {
 		return done, err

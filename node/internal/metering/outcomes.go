@@ -98,7 +98,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left, WindowEnds: r.WindowEnds}, nil
 	case reason == meter.NotHoldable:
 		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
-			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed",
+			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed or changed",
 		}}}
 	case reason == meter.Expired: // this includes a key whose event was refused for that reason
 		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{

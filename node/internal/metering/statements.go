@@ -21,10 +21,14 @@ func (s *Service) ReadStatement(
 	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
 	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
 ) error {
-	m, err := s.meter(ctx, name, c)
-	if err != nil {
-		return err
-	}
+	return s.withCurrent(ctx, name, c, func(m *meter.State) error { return s.readStatement(ctx, m, c, plan, use) })
+}
+
+func (s *Service) readStatement(
+	ctx context.Context, m *meter.State, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
+	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
+) error {
 	q, err := plan(&m.Meter.Meter, m.Location)
 	if err != nil {
 		return err
@@ -95,10 +99,14 @@ func (s *Service) ReadHistory(
 	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
 	use func(oncelog.BalanceHistory) error,
 ) error {
-	m, err := s.meter(ctx, name, c)
-	if err != nil {
-		return err
-	}
+	return s.withCurrent(ctx, name, c, func(m *meter.State) error { return s.readHistory(ctx, m, plan, use) })
+}
+
+func (s *Service) readHistory(
+	ctx context.Context, m *meter.State,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
+	use func(oncelog.BalanceHistory) error,
+) error {
 	q, err := plan(&m.Meter.Meter, m.Location)
 	if err != nil {
 		return err

@@ -94,6 +94,8 @@ func explainThresholds(err error) error {
 			fmt.Sprintf("can't be used, because %v, which is the limit; remove those of another meter first", err))
 	case errors.Is(err, raftfsm.ErrNoticesAsGrants):
 		return invalidThresholds("/notices", "is a balance's topic of grants; choose another topic")
+	case raftfsm.IsRejection(err):
+		return invalidThresholds("/notices", "is a topic that the meter has just begun to count; choose another topic")
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package metering
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,10 +22,14 @@ func (s *Service) ReadMeter(
 	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
 	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
 ) error {
-	m, err := s.meter(ctx, name, c)
-	if err != nil {
-		return err
-	}
+	return s.withCurrent(ctx, name, c, func(m *meter.State) error { return s.readMeter(ctx, m, plan, use) })
+}
+
+func (s *Service) readMeter(
+	ctx context.Context, m *meter.State,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
 	q, err := plan(&m.Meter.Meter, m.Location)
 	if err != nil {
 		return err
@@ -85,6 +90,9 @@ func (s *Service) readKept(
 		now := find(s.Store.Meters(), m.Name)
 		if now == nil || now.Number != m.Number {
 			return notFound(m.Name)
+		}
+		if !bytes.Equal(now.EncodedChanges, m.EncodedChanges) {
+			return store.ErrMeterChanged
 		}
 		m = now
 	}

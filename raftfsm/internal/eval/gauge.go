@@ -33,6 +33,9 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	if err := p.addExtras(m.Also.List()); err != nil {
 		return nil, err
 	}
+	if err := p.addAliases(m.Aliases); err != nil {
+		return nil, err
+	}
 	p.window.zone = zone
 	p.isBalance = m.IsBalance()
 	for _, text := range m.Where {
@@ -53,7 +56,7 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	return plan, nil
 }
 
-// NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions don't apply.
+// NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions and aliases don't apply.
 func NewGrantPlan(m *oncelog.Meter) (*MeterPlan, error) {
 	grants, err := NewMeterPlan(&oncelog.Meter{Sum: m.Sum, By: m.By}, time.UTC)
 	if err != nil {
@@ -91,7 +94,7 @@ type Reading struct {
 	Window int64
 	Group  Group
 	// Amount is the number in the field to add up, or 1 if the meter only counts. If there is no number
-	// in that field, Amount is 0, and HasAmount is false.
+	// in that field or its aliases, Amount is 0, and HasAmount is false.
 	Amount    Amount
 	HasAmount bool
 	// Missing is the index of the first field to group by that the event lacks, and Overlong of the
@@ -148,10 +151,10 @@ func (g *Gauge) readLoaded(e *Event, r *Reading) bool {
 		}
 	}
 	if len(g.plan.inputs) > 0 {
-		r.Amount.d, r.HasAmount = g.filter.values[g.plan.inputs[0].slot].number()
+		r.Amount.d, r.HasAmount = g.amountAt(g.plan.inputs[0].slot)
 	}
 	for _, extra := range g.plan.extras {
-		number, isNumber := g.filter.values[extra.slot].number()
+		number, isNumber := g.amountAt(extra.slot)
 		r.Also = append(r.Also, Operand{number, isNumber})
 	}
 	return true

@@ -37,6 +37,8 @@ type plan struct {
 	// in functions.
 	extras         []extra
 	extraFunctions []int
+	// aliases is only set for a meter.
+	aliases []alias
 	// isBalance means that the plan is for the usage of a meter with grants.
 	isBalance bool
 	// starts and expires are the slots of these fields, if the plan is for grants.

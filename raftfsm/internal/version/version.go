@@ -19,14 +19,17 @@ const (
 	Eras        = 11 // a retention rule that lets keys expire
 	Thresholds  = 12 // a meter's thresholds
 	NoticeRules = 13 // a balance's thresholds with the new rules
+	Changes     = 14 // a change of a meter, its protection, or a meter with aliases
 
 	// Latest is the highest version that this program knows.
-	Latest = NoticeRules
+	Latest = Changes
 )
 
 // ForMeter returns the version that a new meter requires.
 func ForMeter(m *meter.Meter) uint8 {
 	switch {
+	case len(m.Aliases) > 0:
+		return Changes
 	case !m.IsClassic():
 		return Functions
 	case m.Statements:

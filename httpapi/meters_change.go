@@ -1,0 +1,33 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// meterChanger is [Meters] that can be changed and protected.
+type meterChanger interface {
+	ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error)
+}
+
+// changeMeter handles PATCH /meters/{name}.
+func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	change, err := readJSON(s, w, r, (*wire.Decoder).MeterChange)
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
+		m, err := s.backend.ChangeMeter(ctx, r.PathValue("name"), change)
+		if err == nil { // without the conditions, which may name a customer who is forgotten later
+			s.audit(r).Info("meter changed", "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
+				"aliases", m.Aliases, "protected", m.Protected, "revisions", max(len(m.Revisions), 1))
+		}
+		return &m, asUnknown(err)
+	}, wire.AppendMeterStatus)
+}

@@ -1,0 +1,97 @@
+package metering
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// ChangeMeter changes what a meter reads from now on, or its protection.
+func (s *Service) ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (status oncelog.MeterStatus, err error) {
+	m, err := s.meter(ctx, name, oncelog.Linearizable)
+	if err != nil {
+		return status, err
+	}
+	// Even a rejected entry would prevent a downgrade, so only a valid change that has an effect is proposed.
+	hasEffect, err := checkChange(m, c)
+	if err != nil {
+		return status, err
+	}
+	if hasEffect {
+		m, err = s.applyChange(ctx, m, c)
+		if err != nil {
+			return status, err
+		}
+	}
+	// A repeat waits too, because the response to the first request may have been lost. See maxStaleness.
+	if hasEffect || m.IsRevised() {
+		s.Cluster.AwaitMembers(ctx)
+	}
+	return s.status(ctx, m), nil
+}
+
+// checkChange reports whether a change would have an effect, or why the meter can't get it.
+func checkChange(m *meter.State, c oncelog.MeterChange) (hasEffect bool, err error) {
+	changed, err := m.Changed(c, 0)
+	if err != nil || changed == m.Meter {
+		return false, err
+	}
+	// As at a creation. But what an earlier version has accepted must not block a change of something else.
+	accepted := query.MeterDoubts(&m.Meter.Meter)
+	for _, doubt := range query.MeterDoubts(&changed.Meter) {
+		if !slices.Contains(accepted, doubt) {
+			return false, meter.Invalid(doubt.Parameter, doubt.Value, doubt.Detail)
+		}
+	}
+	return true, checkReady(m)
+}
+
+// applyChange proposes a change that checkChange has accepted, and returns the meter afterwards.
+func (s *Service) applyChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (*meter.State, error) {
+	if err := s.Cluster.Knows(ctx, raftfsm.KindChanges); err != nil {
+		return nil, err
+	}
+	err := s.propose(ctx, m.Name, raftfsm.NewChangeMeter(m.Number, c))
+	if errors.Is(err, raftfsm.ErrBadChange) {
+		detail := "has just been changed by another request, which this change no longer fits; read the meter, and try again"
+		return nil, &oncelog.ValidationError{Fields: []oncelog.FieldError{{Detail: detail}}, What: "meter"}
+	}
+	if err != nil {
+		return nil, err
+	}
+	changed, err := s.meter(ctx, m.Name, oncelog.Linearizable)
+	if err != nil && !errors.Is(err, oncelog.ErrNotFound) { // the error of the read would claim that nothing has changed
+		return nil, fmt.Errorf("%w: the meter has changed, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
+	}
+	return changed, err
+}
+
+// withCurrent calls use with a meter, and again if the meter changes before use has read its rows. So rights and
+// histories always go by the revisions that the rows contain.
+func (s *Service) withCurrent(ctx context.Context, name string, c oncelog.Consistency, use func(*meter.State) error) error {
+	for {
+		m, err := s.meter(ctx, name, c)
+		if err != nil {
+			return err
+		}
+		// The store shows a commit's meters a moment after its rows, so this may take a few rounds.
+		if err := use(m); !errors.Is(err, store.ErrMeterChanged) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func protectedError(name string) error {
+	return fmt.Errorf("%w: the meter %s is protected; if you really want to lose its totals, "+
+		`run "oncelog meter change %[2]s --protect=false" first`, oncelog.ErrRefused, name)
+}

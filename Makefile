@@ -26,22 +26,65 @@ export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
-.PHONY: help
-help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-16s %s\n", $$1, $$2}'
+# Tests check invariants, unlike benchmarks and releases. GOFLAGS passes the tag on to the programs that tests build.
+# A flag -tags replaces the one in GOFLAGS, so it must repeat this tag.
+INVARIANTS := oncelog_invariants
+WITH_INVARIANTS := GOFLAGS="$$GOFLAGS -tags=$(INVARIANTS)"
 
-.PHONY: build
-build: ## build bin/oncelog, static: without cgo it needs less memory
-	go build -trimpath -o $(BIN) ./cmd/oncelog
+# The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
+GO_TEST := $(WITH_INVARIANTS) go test -vet=off -pgo=off
+
+# Without its symbols, the program is linked sooner.
+GO_BUILD := go build -pgo=off -ldflags='-s -w'
+
+# Builds the program once, for all packages that start it. Its new path keeps their results out of Go's cache.
+WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
+	$(GO_BUILD) -tags $(INVARIANTS) -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
+
+# /dev/shm, if it has 4 GB free and allows executables; otherwise /tmp.
+FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
+	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
+
+##@ Start here
 
 .PHONY: cluster
-cluster: build ## three nodes on this machine, on PORT (8080) and the next two, with their data in DATA (data); it takes commands such as "kill leader"
+cluster: build-quick ## three nodes on this machine, on PORT (8080) and the next two, with their data in DATA (data); it takes commands such as "kill leader"
 	@exec $(BIN) cluster --typed --data-dir $(DATA) --config cluster/deploy/local.toml \
 		--http-port $(PORT) --raft-port $$(($(PORT) - 1080)) --gossip-port $$(($(PORT) - 134))
 
 .PHONY: demo
-demo: build ## a cluster under load, its leader killed after 5 s and brought back, and the verdict
+demo: build-quick ## a cluster under load, its leader killed after 5 s and brought back, and the verdict
 	@exec $(BIN) demo
+
+# Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
+# Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
+.PHONY: test
+test: export TMPDIR ?= $(FAST_TMPDIR)
+test: ## the quick and the slow tests
+	@echo "Building the tests. The first build takes a few minutes."
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
+	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
+
+.PHONY: bench
+bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" and so on
+	@exec $(BIN) bench $(BENCH)
+
+.PHONY: help
+help: ## list the targets
+	@awk -F ':.*## ' '/^##@ / {print gap substr($$0, 5) ":"; gap = "\n"} \
+		/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+# With the tests' flags, Go compiles the dependencies once for both. The tests' tag only changes our own packages.
+.PHONY: build-quick
+build-quick:
+	@echo "Building $(BIN). The first build takes a minute or two."
+	@$(GO_BUILD) -o $(BIN) ./cmd/oncelog
+
+##@ Build and package
+
+.PHONY: build
+build: ## build bin/oncelog for production, optimized and static: without cgo it needs less memory
+	go build -trimpath -o $(BIN) ./cmd/oncelog
 
 .PHONY: image
 image: ## the container image oncelog, from scratch; another name with ONCELOG_IMAGE=
@@ -67,21 +110,7 @@ compose: build ## three nodes in containers, on ports 8080 to 8082, and a publis
 compose-down: ## stop the containers; their data stays for the next "make compose"
 	@cluster/deploy/containers compose down
 
-# Tests check invariants, unlike benchmarks and releases. GOFLAGS passes the tag on to the programs that tests build.
-# A flag -tags replaces the one in GOFLAGS, so it must repeat this tag.
-INVARIANTS := oncelog_invariants
-WITH_INVARIANTS := GOFLAGS="$$GOFLAGS -tags=$(INVARIANTS)"
-
-# The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
-GO_TEST := $(WITH_INVARIANTS) go test -vet=off -pgo=off
-
-# Builds the program once, for all packages that start it. Its new path keeps their results out of Go's cache.
-WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
-	go build -tags $(INVARIANTS) -pgo=off -ldflags='-s -w' -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
-
-# /dev/shm, if it has 4 GB free and allows executables; otherwise /tmp.
-FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
-	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
+##@ More tests
 
 # Linking takes longer than the quick tests themselves, so this leaves out the program's packages, and those that
 # exist to start nodes. The slowest packages come first.
@@ -90,14 +119,6 @@ test-short: export TMPDIR ?= $(FAST_TMPDIR)
 test-short: ## the quick tests of the parts: those that start no nodes and compute little
 	@$(GO_TEST) -short -p 4 ./httpapi/client ./raftfsm/store ./httpapi \
 		$$(go list ./... | grep -Ev '/oncelog/(cluster|cmd|docs)(/|$$)|/node$$')
-
-# Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
-# Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
-.PHONY: test
-test: export TMPDIR ?= $(FAST_TMPDIR)
-test: ## the quick and the slow tests
-	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
-	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
 # As in "make test", the packages that wait the longest come first.
@@ -174,38 +195,9 @@ minio: $(MINIO) ## the bucket's tests against a real MinIO on loopback, with the
 minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, connections break and the bucket is down; on Linux
 	ONCELOG_MINIO=$(abspath $(MINIO)) go test ./node/place/s3 -run '^$$' -bench LargeStore -benchtime 1x -v -timeout 0
 
-.PHONY: failover
-failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
-	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster/scenarios -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
-
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
 	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
-
-.PHONY: lint
-lint: ## the linter, at its pinned version
-	$(GOLANGCI_LINT) run ./...
-
-.PHONY: vulncheck
-vulncheck: ## known vulnerabilities in the code that oncelog calls; it queries vuln.go.dev
-	$(GOVULNCHECK) ./...
-
-.PHONY: workflows-lint
-workflows-lint: ## actionlint on the workflows in .github
-	$(ACTIONLINT)
-
-# DuckDB's tests need cgo, and so a C compiler for macOS.
-.PHONY: other-systems
-other-systems: ## go vet for macOS on all code and tests, and the Go client built for Windows
-	@set -e; for file in $$(find . -name go.mod ! -path '*/duckdb/*'); do \
-		(cd $$(dirname $$file) && GOOS=darwin GOARCH=arm64 go vet -tags long ./...); \
-	done
-	GOOS=windows go build . ./httpapi/client
-
-.PHONY: packages-lint
-packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
-	cluster/packages/lint
 
 .PHONY: packages-earlier
 packages-earlier: ## the scenarios and examples of 0.4.0 to 0.9.0 with today's packages; some with ONLY=Hold
@@ -235,9 +227,60 @@ fuzz: ## every fuzz target in turn, FUZZTIME each (30s)
 			grep -qx '    context deadline exceeded' $$log; \
 	done
 
-.PHONY: bench
-bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" and so on
-	@exec $(BIN) bench $(BENCH)
+##@ Check the code
+
+.PHONY: lint
+lint: ## the linter, at its pinned version
+	$(GOLANGCI_LINT) run ./...
+
+.PHONY: vulncheck
+vulncheck: ## known vulnerabilities in the code that oncelog calls; it queries vuln.go.dev
+	$(GOVULNCHECK) ./...
+
+.PHONY: workflows-lint
+workflows-lint: ## actionlint on the workflows in .github
+	$(ACTIONLINT)
+
+# DuckDB's tests need cgo, and so a C compiler for macOS.
+.PHONY: other-systems
+other-systems: ## go vet for macOS on all code and tests, and the Go client built for Windows
+	@set -e; for file in $$(find . -name go.mod ! -path '*/duckdb/*'); do \
+		(cd $$(dirname $$file) && GOOS=darwin GOARCH=arm64 go vet -tags long ./...); \
+	done
+	GOOS=windows go build . ./httpapi/client
+
+.PHONY: packages-lint
+packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
+	cluster/packages/lint
+
+.PHONY: modules-check modules-build modules-test modules-lint
+modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
+# Only DuckDB needs cgo. The linter itself is built without it, or Go would compile it a second time.
+WITH_CGO = env CGO_ENABLED=$$([[ $$file = */duckdb/* ]] && echo 1 || echo 0)
+modules-build: IN_EACH = $(WITH_CGO) go list -tags $(INVARIANTS) -pgo=off -test -deps -export ./... >/dev/null
+modules-test: IN_EACH = $(WITH_CGO) $(GO_TEST) -count=1 ./...
+modules-lint: IN_EACH = go mod tidy -diff && $(subst go run,go run -exec "$(WITH_CGO)",$(GOLANGCI_LINT)) run ./...
+modules-build modules-test modules-lint:
+	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do \
+		echo "== $$(dirname $$file)"; \
+		(cd $$(dirname $$file) && $(IN_EACH)); \
+	done
+
+.PHONY: tidy
+tidy: ## tidy go.mod and go.sum, and then those of the nested modules, which depend on them
+	go mod tidy
+	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do go -C $$(dirname $$file) mod tidy; done
+
+.PHONY: tidy-check
+tidy-check: ## fail if go.mod or go.sum are not tidy
+	go mod tidy -diff
+
+##@ Measure
+
+.PHONY: failover
+failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
+	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
+		go test -tags long ./cluster/scenarios -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: bench-go
 bench-go: ## the Go benchmarks outside of cluster/benchmarks, BENCHTIME each (1s)
@@ -261,19 +304,6 @@ slow: build ## what one slow machine costs, next to EARLIER_PROGRAM and JetStrea
 	go build -C loadgen/compare -o $(CURDIR)/bin/ ./slow github.com/nats-io/nats-server/v2
 	@exec bin/slow $(SLOW)
 
-.PHONY: modules-check modules-build modules-test modules-lint
-modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
-# Only DuckDB needs cgo. The linter itself is built without it, or Go would compile it a second time.
-WITH_CGO = env CGO_ENABLED=$$([[ $$file = */duckdb/* ]] && echo 1 || echo 0)
-modules-build: IN_EACH = $(WITH_CGO) go list -tags $(INVARIANTS) -pgo=off -test -deps -export ./... >/dev/null
-modules-test: IN_EACH = $(WITH_CGO) $(GO_TEST) -count=1 ./...
-modules-lint: IN_EACH = go mod tidy -diff && $(subst go run,go run -exec "$(WITH_CGO)",$(GOLANGCI_LINT)) run ./...
-modules-build modules-test modules-lint:
-	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do \
-		echo "== $$(dirname $$file)"; \
-		(cd $$(dirname $$file) && $(IN_EACH)); \
-	done
-
 # The profile must have no paths of this machine. -trimpath keeps them out of the names of source files. When
 # pprof is given a program, it records that name in place of each profiled program's absolute path.
 PROFILE_BENCHMARK = go test -trimpath -run '^$$' -o bin/profiles/$(1).test -cpuprofile bin/profiles/$(1).pprof
@@ -291,12 +321,3 @@ pgo: build ## a new profile for the compiler, from a run of the benchmarks; it n
 .PHONY: pgo-check
 pgo-check:
 	go build -pgo=cmd/oncelog/default.pgo unicode/utf8
-
-.PHONY: tidy
-tidy: ## tidy go.mod and go.sum, and then those of the nested modules, which depend on them
-	go mod tidy
-	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do go -C $$(dirname $$file) mod tidy; done
-
-.PHONY: tidy-check
-tidy-check: ## fail if go.mod or go.sum are not tidy
-	go mod tidy -diff

@@ -2,6 +2,7 @@ package oncelog_test
 
 import (
 	"go/build"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -82,4 +83,31 @@ func TestMakeChecksInvariantsExceptInMeasurements(t *testing.T) {
 		measures := regexp.MustCompile(` -bench | -cpuprofile |TestLeaderKilledAgainAndAgain`).MatchString(command)
 		require.Equal(t, !measures, hasTag, command)
 	}
+}
+
+// A flag such as -trimpath, or the compiler's profile, makes Go compile all dependencies again, which takes minutes.
+func TestTheFirstCommandsShareWhatTheyCompile(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip("there is no make here")
+	}
+	require.FileExists(t, "Makefile") // so that Go's test cache notices a change
+	recipe := func(target string) string {
+		printed, err := exec.CommandContext(t.Context(), "make", "--dry-run", target).CombinedOutput()
+		require.NoError(t, err, "%s", printed)
+		return string(printed)
+	}
+	goCommand := regexp.MustCompile(`go (?:build|test) [^&\n]*`)
+	// The dependencies don't know our tag, and the other flags don't reach the compiler.
+	harmless := regexp.MustCompile(` -(?:tags oncelog_invariants|ldflags='[^']*'|vet=off|(?:o|p|timeout) \S+)`)
+	flag := regexp.MustCompile(` -\S+`)
+	for _, target := range []string{"cluster", "demo", "test"} {
+		commands := goCommand.FindAllString(recipe(target), -1)
+		require.NotEmpty(t, commands, target)
+		for _, command := range commands {
+			require.Equal(t, []string{" -pgo=off"}, flag.FindAllString(harmless.ReplaceAllString(command, ""), -1), command)
+		}
+	}
+	require.NotContains(t, recipe("cluster"), "oncelog_invariants", "people use this program after the cluster has stopped")
+	require.NotContains(t, recipe("bench"), "-pgo=off", "a benchmark must measure what a release would do")
 }

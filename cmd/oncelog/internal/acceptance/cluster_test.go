@@ -106,7 +106,7 @@ func TestMakeClusterHasOtherPorts(t *testing.T) {
 	} {
 		// make prints the command after the build without running it, because its program is
 		// "echo".
-		printed, err := exec.CommandContext(t.Context(), "make", "-s", "-C", repository, "-o", "build", "cluster", "BIN=echo", port).CombinedOutput()
+		printed, err := exec.CommandContext(t.Context(), "make", "-s", "-C", repository, "-o", "build-quick", "cluster", "BIN=echo", port).CombinedOutput()
 		require.NoError(t, err, "%s", printed)
 		require.Contains(t, string(printed), want)
 	}

@@ -23,7 +23,8 @@ jobs:
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
-      options: --init --shm-size 1g ${{ matrix.rights }}
+      # The Makefile only uses /dev/shm if it has 4 GB free and allows executables, which Docker's own doesn't.
+      options: --init --tmpfs /dev/shm:rw,exec,size=5g ${{ matrix.rights }}
     steps:
       - uses: actions/checkout@v6
         with:

@@ -1,8 +1,10 @@
 // Package oncelog defines the types of an event log that stores every event exactly once: events
 // and their keys, receipts, queries, statistics, limits and errors.
 //
-// The log itself is in other packages: package node runs a node, package httpapi serves its API,
-// and packages raftfsm and raftfsm/store store the events.
+// Programs use these types with one of three packages, which docs/go.md explains:
+//   - [github.com/oncelog/oncelog/httpapi/client] publishes to a cluster, and reads from it.
+//   - [github.com/oncelog/oncelog/cluster/clustertest] starts a cluster in a test, and breaks it.
+//   - [github.com/oncelog/oncelog/node] runs a node inside your program.
 //
 // Every event that passes [Event.Validate] has these properties:
 //   - Its [Key] is case-sensitive, and isn't normalized.

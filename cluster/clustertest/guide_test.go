@@ -13,45 +13,89 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// The tests in the README and the guide pass in a user's module, and the guide's test finds its bug.
+const repository = "../.."
+
+// The examples of the README and the guide work in a new module, with the guide's own commands.
 func TestTheDocumentsInAnotherModule(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	root, err := filepath.Abs("../..")
-	require.NoError(t, err)
-	module := t.TempDir()
-	read := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(root, name))
-		require.NoError(t, err)
-		return string(text)
-	}
-	write := func(name, text string) {
-		require.NoError(t, os.WriteFile(filepath.Join(module, name), []byte(text), 0o600))
-	}
-	goTest := func() (string, error) {
-		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v")
-		cmd.Dir = module
-		out, err := cmd.CombinedOutput()
-		t.Logf("%s", out)
-		return string(out), err
-	}
-	blocks := regexp.MustCompile("```go\n((?:package|func) [^`]*)```").FindAllStringSubmatch(read("docs/go.md")+read("README.md"), -1)
-	require.Len(t, blocks, 3)
-	service, tests := blocks[0][1], blocks[1][1]+blocks[2][1]
+	guide := readFile(t, repository, "docs/go.md")
+	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
+	require.Len(t, code, 4)
+	newClient, service, tests := code[0], code[1], code[2]+code[3]
+	commands := codeBlocks(guide, "sh")
+	getClient, getClustertest, runShop := commands[0], commands[1], commands[2]
+	// The new modules stay offline, so this fetches what they need, unless Go already has it.
+	runScript(t, repository, "go mod graph >/dev/null; go list -test -deps . ./httpapi/client ./docs/examples/embedded >/dev/null")
 
-	// With our own requirements, the module needs no download.
-	const oncelog = "github.com/oncelog/oncelog"
-	write("go.mod", strings.Replace(read("go.mod"), oncelog, "example.com/billing", 1)+
-		"require "+oncelog+" v0.0.0\nreplace "+oncelog+` => "`+root+`"`)
-	write("go.sum", read("go.sum"))
-	write("billing_test.go", tests)
-	write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
-	out, err := goTest()
-	require.Error(t, err)
-	require.Contains(t, out, "charged 2 times")
+	t.Run("the client and a test", func(t *testing.T) {
+		m := newModule(t)
+		m.write("billing.go", service)
+		m.write("connect.go", `package billing
+			import "github.com/oncelog/oncelog/httpapi/client"
+			func connect() (*client.Client, error) {
+			`+newClient+`return log, err }`)
+		m.run(getClient + "go build; go mod tidy")
+		require.NotRegexp(t, `pebble|hashicorp`, readFile(t, m.dir, "go.sum"), "users of the client download the server")
 
-	write("billing.go", service)
-	out, err = goTest()
+		m.write("billing_test.go", tests)
+		require.Equal(t, 2, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
+		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
+		require.Contains(t, m.run("! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
+	})
+
+	// The shop's own test runs its replicas. With -help, it only checks the flags.
+	t.Run("an embedded node", func(t *testing.T) {
+		require.Contains(t, newModule(t).run("i=1; "+strings.TrimSpace(runShop)+" -help"), "-gossip")
+	})
+}
+
+// module is a user's module, which gets oncelog from this repository and its dependencies from Go's cache.
+type module struct {
+	t   *testing.T
+	dir string
+}
+
+func newModule(t *testing.T) module {
+	t.Helper()
+	root, err := filepath.Abs(repository)
 	require.NoError(t, err)
-	require.Equal(t, 2, strings.Count(out, "--- PASS"))
+	m := module{t, t.TempDir()}
+	m.run("go mod init example.com/billing")
+	m.write("go.mod", readFile(t, m.dir, "go.mod")+`replace github.com/oncelog/oncelog => "`+root+`"`)
+	return m
+}
+
+func (m module) write(name, text string) {
+	m.t.Helper()
+	require.NoError(m.t, os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o600))
+}
+
+func (m module) run(script string) string {
+	m.t.Helper()
+	return runScript(m.t, m.dir, "export GOPROXY=off GOSUMDB=off; "+script)
+}
+
+// runScript returns the output of a shell script, which must succeed.
+func runScript(t *testing.T, dir, script string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s\n%s", script, out)
+	return string(out)
+}
+
+func readFile(t *testing.T, dir, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, name))
+	require.NoError(t, err)
+	return string(text)
+}
+
+func codeBlocks(document, language string) (blocks []string) {
+	for _, block := range regexp.MustCompile("```"+language+"\n([^`]*)```").FindAllStringSubmatch(document, -1) {
+		blocks = append(blocks, block[1])
+	}
+	return blocks
 }

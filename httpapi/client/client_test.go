@@ -27,12 +27,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-func TestMain(m *testing.M) {
-	// The examples start nodes. memberlist's last exchange may run for one timeout after Shutdown.
-	goleak.VerifyTestMain(m,
-		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),
-		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).pushPullTrigger"))
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func event(id string) oncelog.Event {
 	return oncelog.Event{

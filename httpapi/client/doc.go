@@ -59,4 +59,8 @@
 // If a publication returns any error other than an [oncelog.ErrOutcomeUnknown], the event isn't
 // stored. [Retryable] reports whether the same call may succeed later. [errors.As] finds a
 // [*wire.Problem] with the details if a node has rejected the request.
+//
+// # Examples
+//
+// The module's folder docs/examples/client has examples of publishing, reading and workers.
 package client

@@ -137,7 +137,7 @@ func TestTheManualFindsTheGapsOfAnEarlierExport(t *testing.T) {
 	export := func(program string) {
 		run(t, dir, environment(), program, "export", "--topic", "usage", "--dir", "lake/usage", "--targets", b.url)
 	}
-	_, section, _ := strings.Cut(document(t, "docs/upgrading.md"), "### Check an export for gaps")
+	_, section, _ := strings.Cut(document(t, "CHANGELOG.md"), "### Check an export for gaps")
 	recipe := regexp.MustCompile("(?s)```sh\n(.*?)```").FindStringSubmatch(section)[1]
 	recipe = strings.ReplaceAll(recipe, "20001", strconv.Itoa(listedEvents+1))
 	_, err := exec.LookPath("jq")

@@ -331,9 +331,9 @@ func TestExportEraseInABucketWithKMS(t *testing.T) {
 	require.Equal(t, "1 2 3", positionsIn(exportedText(t, dir)))
 }
 
-func TestTheGuideToUpgradingRepairsParquetFiles(t *testing.T) {
+func TestTheChangelogRepairsParquetFiles(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile(repository + "/docs/upgrading.md")
+	guide, err := os.ReadFile(repository + "/CHANGELOG.md")
 	require.NoError(t, err)
 	recipe := strings.Fields(captured(t, `(?m)^oncelog (export repair \S+)$`, string(guide))[0])
 	columns := parquetColumns(t, earlierExport(t, "0.7.0"))

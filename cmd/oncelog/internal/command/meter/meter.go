@@ -350,8 +350,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	sayMeterWarning(c, &status)
 	if m.After != nil && mayHaveEventsAfter(ctx, log, *m.After) {
 		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
-			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+
-			"compare both balances before you switch"))
+			"and erased events don't count; compare both balances before you switch"))
 	}
 	if m.After != nil {
 		warnOfGrants(ctx, c, log, m)

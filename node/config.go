@@ -112,8 +112,9 @@ type Config struct {
 	// GOMEMLIMIT leaves less.
 	KeyCacheBytes int64
 	// RowCacheBytes is the most memory for the rows of meters that are in use; allow 40 MiB per million
-	// rows. The default is a sixteenth of the machine's or container's memory, or less if GOMEMLIMIT and
-	// the key cache leave less, but always from 128 MiB to 1 GiB.
+	// rows. Balances get a second cache of this size, and need about 150 MiB per million. The default is a
+	// sixteenth of the machine's or container's memory, or less if GOMEMLIMIT and the key cache leave less,
+	// but always from 128 MiB to 1 GiB.
 	RowCacheBytes int64
 	// RaftProfile chooses Raft's timeouts. Default RaftDefault.
 	RaftProfile RaftProfile

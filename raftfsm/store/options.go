@@ -32,7 +32,8 @@ type Options struct {
 	// about 1.5 bytes per key. With less, new events read more from the disk. By default, there is no limit.
 	KeyCacheBytes int64
 	// RowCacheBytes is the most memory for the rows of meters that are in use. The default is 128 MiB.
-	// A MiB has room for 25,000 rows, and the cache only takes what its rows need.
+	// A MiB has room for 25,000 rows, and the cache only takes what its rows need. Balances and rows with
+	// several functions can take as much again.
 	RowCacheBytes int64
 	// OpenTables is how many tables can be open at the same time. The default is 1,000 and the
 	// minimum 128.

@@ -19,11 +19,11 @@ func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 	flags.Int64Var(&o.filter, "filter-mib", 16,
 		"memory for the filter that recognizes new rows of meters in MiB, 1 to 65536; use 1 per million rows")
 	flags.Int64Var(&o.keyCache, "key-cache-mib", 0,
-		"most memory for recognizing duplicates in MiB, up to 65536; a million events take 1.5; 0 means a quarter of all memory")
+		"most memory for recognizing duplicates in MiB, up to 65536; a million keys take up to 2; 0 means a quarter of all memory")
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")
 	flags.Int64Var(&o.rowCache, "row-cache-mib", 0,
-		"most memory for the rows of meters in MiB, up to 65536; use 40 per million rows that are in use; "+
-			"0 means a sixteenth of all memory, from 128 to 1024")
+		"most memory for each of the two caches of meters in MiB, up to 65536; use 40 per million rows in use, "+
+			"or 150 per million balances; 0 means a sixteenth of all memory, from 128 to 1024")
 	flags.Int64Var(&o.catchUp, "catch-up-mib", 1024,
 		"most disk space for the entries that an absent node still needs, in MiB, 1 to 65536; beyond it, that node gets a full copy")
 }

@@ -13,7 +13,8 @@
 //   - An event is stored once, no matter how often it is published or which nodes receive it.
 //   - An error distinguishes events that were not stored from events that may have been stored.
 //     Retrying is safe in both cases.
-//   - After a failed write or corrupted data, the node stops. It repairs and deletes nothing.
+//   - After a failed write or corrupted data, the node stops, and deletes nothing. It only repairs what
+//     needs no guess: a single flipped bit at the end of its Raft log, or entries that other nodes still have.
 //
 // Subpackages and their jobs:
 //   - ingest combines many small requests into a few large Raft entries.

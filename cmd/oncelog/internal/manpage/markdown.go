@@ -2,6 +2,7 @@ package manpage
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 
 const (
 	// commonFrom is how many commands must have the same flag for it to be described only once.
-	commonFrom = 10
+	commonFrom = 4
 	// longTable is how many flags make a table too long to repeat. A link replaces the second copy.
 	longTable = 10
 )
@@ -19,7 +20,7 @@ const (
 // Markdown returns the sections of a reference: a list of root's commands by group, the flags that
 // many of them share, and each command with its usage and its flags. It leaves out the longer help.
 func Markdown(root *cobra.Command) string {
-	r := reference{uses: make(map[flagHelp]int)}
+	var r reference
 	var commands []*cobra.Command
 	for _, group := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands:"}) {
 		var links []string
@@ -33,8 +34,9 @@ func Markdown(root *cobra.Command) string {
 			r.printf("- **%s** %s\n", group.Title, strings.Join(links, ", "))
 		}
 	}
-	if common := r.count(commands); len(common) > 0 {
-		r.printf("\n## Common flags\n\n%s", table(common))
+	r.common = commonFlags(commands)
+	if len(r.common) > 0 {
+		r.printf("\n## Common flags\n\n%s", table(r.common))
 	}
 	for _, cmd := range commands {
 		r.command(cmd)
@@ -66,8 +68,8 @@ func flagsOf(cmd *cobra.Command) (flags []*pflag.Flag) {
 // reference collects the Markdown.
 type reference struct {
 	strings.Builder
-	// uses counts the commands that have each flag.
-	uses map[flagHelp]int
+	// common has the flags that are described only once.
+	common []flagHelp
 	// tables has the tables of flags so far.
 	tables []flagTable
 }
@@ -80,16 +82,22 @@ type flagTable struct {
 
 func (r *reference) printf(format string, args ...any) { fmt.Fprintf(&r.Builder, format, args...) }
 
-// count fills in uses, and returns the common flags.
-func (r *reference) count(commands []*cobra.Command) (common []flagHelp) {
+// commonFlags returns the flags that many commands share, by name. Commands refer to them by their names alone, so
+// if a name has several descriptions, only the most frequent one is common.
+func commonFlags(commands []*cobra.Command) (common []flagHelp) {
+	uses := make(map[flagHelp]int)
+	usual := make(map[string]flagHelp)
 	for _, cmd := range commands {
 		for _, f := range flagsOf(cmd) {
 			help := helpOf(f)
-			r.uses[help]++
-			if r.uses[help] == commonFrom {
-				common = append(common, help)
+			uses[help]++
+			if uses[help] >= commonFrom && uses[help] > uses[usual[f.Name]] {
+				usual[f.Name] = help
 			}
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(usual)) {
+		common = append(common, usual[name])
 	}
 	return common
 }
@@ -99,7 +107,7 @@ func (r *reference) command(cmd *cobra.Command) {
 	var own []flagHelp
 	var common []string
 	for _, f := range flagsOf(cmd) {
-		if help := helpOf(f); r.uses[help] >= commonFrom {
+		if help := helpOf(f); slices.Contains(r.common, help) {
 			common = append(common, "`--"+f.Name+"`")
 		} else {
 			own = append(own, help)

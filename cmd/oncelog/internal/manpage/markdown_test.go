@@ -60,14 +60,15 @@ func TestTheReferenceDescribesACommonFlagOnce(t *testing.T) {
 	}
 	for i := range commonFrom {
 		add("c"+strconv.Itoa(i), 3)
+		add("patient"+strconv.Itoa(i), 9)
 	}
-	add("patient", 9)
+	add("usual", 3)
 
 	text := Markdown(root)
 	require.Equal(t, 1, strings.Count(text, "how often (default 3)"))
-	require.Equal(t, commonFrom, strings.Count(text, "[Common flags](#common-flags): `--tries`"))
+	require.Equal(t, commonFrom+1, strings.Count(text, "[Common flags](#common-flags): `--tries`"))
 	_, patient, _ := strings.Cut(text, "## tool patient")
-	require.Contains(t, patient, "how often (default 9)")
+	require.Equal(t, commonFrom, strings.Count(patient, "how often (default 9)"))
 }
 
 func TestTheReferenceDoesNotRepeatALongTable(t *testing.T) {

@@ -1,4 +1,11 @@
-# Nightly backups of the nodes in kubernetes.yaml. Applying this file turns them on: see docs/containers.md.
+# Nightly backups of the nodes in kubernetes.yaml. To turn them on, set the image below, and run:
+#
+#   kubectl apply -f kubernetes-backup.yaml
+#   kubectl create job first-backup --from cronjob/oncelog-backup
+#
+# To copy them elsewhere, use the image of Dockerfile.rclone, and add --copy-to to args: see docs/backup-files.md. Also set
+# backoffLimit to 0, because each retry saves a backup.
+#
 # To turn them off, run "kubectl delete cronjob oncelog-backup". "kubectl delete -f" would delete the backups, too.
 
 # The label differs from the nodes' label. Otherwise, the services would send clients to a backup's pod, and the

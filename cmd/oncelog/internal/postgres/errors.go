@@ -16,9 +16,10 @@ type cause int
 const (
 	// theEvent fails, which uses an attempt.
 	theEvent cause = iota + 1
-	// probablyTheEvent fails, unless other events fail too.
+	// probablyTheEvent fails, unless it was waiting for a lock, or other events fail too.
 	probablyTheEvent
-	// probablyTheSetup is like theSetup, unless another event succeeds. Then the event fails.
+	// probablyTheSetup is like theSetup, unless another event succeeds, or this one has failed before. Then
+	// the event fails.
 	probablyTheSetup
 	// theSetup needs a person. A worker that is starting exits. A running worker waits, and the event
 	// uses no attempt.

@@ -34,6 +34,9 @@ type wallets struct {
 	acknowledged atomic.Uint64
 	// rebuiltReads counts the reads of balances that were built during the faults.
 	rebuiltReads int
+	// isRevised means that a change of the balance was acknowledged. earlyChanges counts those that got not_ready.
+	isRevised    atomic.Bool
+	earlyChanges int
 
 	// guard guards the fields below.
 	guard     sync.Mutex
@@ -55,6 +58,7 @@ func (w *wallets) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { w.rebuild(ctx) })
+	running.Go(func() { w.change(ctx) })
 	for i := range payers {
 		running.Go(func() {
 			for p := w.payer(i); sleep.For(ctx, spendingRound-w.Now()%spendingRound); {
@@ -98,6 +102,7 @@ func (p *payer) act(ctx context.Context) {
 		b.Customer = fmt.Sprint("n", generation, "-", p.random.IntN(4))
 		p.moveToThePresent(&b)
 	}
+	b.Revised = b.Expires == "" && p.random.IntN(2) == 0 && p.wallets.isRevised.Load() && !isMixed()
 	p.sent++
 	e := b.Event(fmt.Sprint(p.name, "-", p.sent))
 	if holds && b.Expires == "" {
@@ -137,6 +142,9 @@ func (p *payer) holds(ctx context.Context, estimate oncelog.Event) bool {
 	ctx, cancel := context.WithTimeout(ctx, meterTimeout)
 	defer cancel()
 	_, err := p.node().Client().Hold(ctx, oncelog.Hold{Event: estimate, Holder: "payer", TTL: longTTL})
+	if errors.Is(err, oncelog.ErrInvalid) {
+		p.fault(fmt.Errorf("a hold on the balance: %w", err))
+	}
 	return err == nil
 }
 
@@ -153,6 +161,8 @@ func (p *payer) book(ctx context.Context, e oncelog.Event, after uint64) bool {
 	switch {
 	case errors.Is(err, oncelog.ErrInvalid) && b.Starts != "" && b.Amount < 0:
 		o.Outcome = history.Unknown // the client may have made an earlier attempt
+	case receipt.MeterRemoved:
+		p.fault(fmt.Errorf("a booking that fits each revision: %w", err))
 	case errors.Is(err, oncelog.ErrOverLimit):
 		p.acknowledge(&o, receipt)
 		p.wallets.note(func() {
@@ -201,7 +211,7 @@ func (w *wallets) requireBalanced(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	var log []oncelog.Record
 	customers := make(map[string]history.Booking)
-	for r, err := range c.Alive()[0].Client().Events(t.Context(), oncelog.Query{Topics: history.WalletMeter.AllTopics()}, oncelog.Linearizable) {
+	for r, err := range c.Alive()[0].Client().Events(t.Context(), oncelog.Query{Topics: history.RevisedWallet.AllTopics()}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		b := history.BookingOf(&r.Event)
 		log, customers[b.Customer] = append(log, r), b
@@ -214,6 +224,7 @@ func (w *wallets) requireBalanced(t *testing.T, c *cluster.Cluster) {
 	}
 	require.NoError(t, history.CheckBalances(log, w.sightings))
 	w.requireSameMonths(t, c, log)
+	w.requireRevised(t, c, customers)
 	t.Logf("balances: %d customers with %d events; %d reads and refusals were checked, %d of them on rebuilt balances",
 		len(customers), len(log), len(w.sightings), w.rebuiltReads)
 }

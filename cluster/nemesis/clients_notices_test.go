@@ -34,7 +34,7 @@ func (ch *chaos) setThresholds(t *testing.T) {
 func (ch *chaos) requireNotices(t *testing.T) {
 	t.Helper()
 	var log []oncelog.Record
-	q := oncelog.Query{Topics: append(history.WalletMeter.AllTopics(), rig.UsageTopic, history.NoticeTopic)}
+	q := oncelog.Query{Topics: append(history.RevisedWallet.AllTopics(), rig.UsageTopic, history.NoticeTopic)}
 	for r, err := range ch.cluster.Alive()[0].Client().Events(t.Context(), q, oncelog.Linearizable) {
 		require.NoError(t, err)
 		log = append(log, r)

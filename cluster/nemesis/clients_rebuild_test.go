@@ -21,7 +21,10 @@ import (
 const rebuiltReads = 50
 
 func rebuiltWallet(name string) oncelog.Meter {
-	m := history.WalletMeter
+	m := history.RevisedWallet
+	if isMixed() {
+		m = history.WalletMeter
+	}
 	m.Name, m.After = name, new(uint64(0))
 	return m
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,6 +33,7 @@ func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 		clients.Go(func() { ch.allowances.run(racing) })
 		clients.Go(func() { workers.run(racing) })
 		clients.Go(func() { ch.wallets.run(racing) })
+		require.Eventually(t, ch.wallets.isRevised.Load, rig.Patience, 10*time.Millisecond, "a change of the balance")
 		random := rand.New(rand.NewPCG(ch.seed, 0))
 		for range 2 {
 			leader := ch.nemesis.leader(ctx, random)

@@ -11,6 +11,12 @@ import (
 // WalletMeter is the balance that bookings change.
 var WalletMeter = oncelog.Meter{Name: "wallet", Topics: []string{"paid"}, Sum: "amount", By: []string{"customer"}, Grants: "granted"}
 
+// RevisedWallet is what WalletMeter becomes. It counts all bookings, including the revised ones.
+var RevisedWallet = oncelog.Meter{
+	Name: "wallet", Topics: []string{"paid", "paid.later"}, Sum: "amount", By: []string{"customer"}, Grants: "granted",
+	Aliases: []string{"amount=cost"},
+}
+
 // Booking is the payload of a grant or of usage. It has all that the check needs to know about the request.
 type Booking struct {
 	Customer string `json:"customer"`
@@ -24,6 +30,14 @@ type Booking struct {
 	At time.Time `json:"at,omitzero"`
 	// Sent is a time before the first attempt.
 	Sent time.Duration `json:"sent"`
+	// Revised means that usage has the topic that [RevisedWallet] adds, and its amount in the alias.
+	Revised bool `json:"revised,omitzero"`
+}
+
+// revisedPayload is the payload of revised usage. Its Amount is wrong, like that of an estimate.
+type revisedPayload struct {
+	Booking
+	Cost int `json:"cost"`
 }
 
 // WalletDay returns the start of the day with a number.
@@ -48,11 +62,21 @@ func (b *Booking) Event(id string) oncelog.Event {
 	}
 	e.Timestamp = b.Timestamp()
 	e.Payload, _ = json.Marshal(b)
+	if b.Revised {
+		p := revisedPayload{*b, b.Amount}
+		p.Amount++
+		e.Topic = RevisedWallet.Topics[1]
+		e.Payload, _ = json.Marshal(p)
+	}
 	return e
 }
 
 // BookingOf returns the booking in an event.
-func BookingOf(e *oncelog.Event) (b Booking) {
-	_ = json.Unmarshal(e.Payload, &b) // a damaged payload fails the check
-	return b
+func BookingOf(e *oncelog.Event) Booking {
+	var p revisedPayload
+	_ = json.Unmarshal(e.Payload, &p) // a damaged payload fails the check
+	if p.Revised {
+		p.Amount = p.Cost
+	}
+	return p.Booking
 }

@@ -63,7 +63,7 @@ func (n *Notices) Check(log []oncelog.Record) (err error) {
 		switch {
 		case r.Topic == NoticeTopic:
 			err = n.match(r)
-		case WalletMeter.AllTopics().Match(r.Topic):
+		case RevisedWallet.AllTopics().Match(r.Topic):
 			n.book(r)
 		default:
 			err = n.count(r)

@@ -15,8 +15,12 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/node/internal/recent"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
+
+// maxTopics limits the status, which nodes exchange every second, and the series of the metrics.
+const maxTopics = 10
 
 // Store has this node's copy of the log.
 type Store interface {
@@ -31,7 +35,7 @@ type Reviewer struct {
 	CatchUp func(context.Context) error
 	Logger  *slog.Logger
 
-	recent recent
+	topics recent.List[string, oncelog.TopicConflicts]
 	lines  loglimit.Limiter
 }
 
@@ -83,7 +87,9 @@ func (r *Reviewer) Report(records []byte, outcomes []store.Outcome) {
 			continue
 		}
 		topic := string(e.Topic)
-		r.recent.add(topic, outcomes[i].ID, time.Now())
+		r.topics.Add(topic, maxTopics, func(t *oncelog.TopicConflicts) {
+			*t = oncelog.TopicConflicts{Topic: topic, Count: t.Count + 1, Position: outcomes[i].ID, At: time.Now().UTC()}
+		})
 		if skipped, ok := r.lines.Allow(time.Minute); ok {
 			r.Logger.Warn("an event was not stored, because its event_id is in use with another payload",
 				"topic", topic, "position", outcomes[i].ID, "not_logged", skipped)
@@ -92,4 +98,10 @@ func (r *Reviewer) Report(records []byte, outcomes []store.Outcome) {
 }
 
 // Recent returns the topics with reported conflicts in the last day, or nil if there are none.
-func (r *Reviewer) Recent() *oncelog.ConflictStatus { return r.recent.status(time.Now()) }
+func (r *Reviewer) Recent() *oncelog.ConflictStatus {
+	topics := r.topics.Values()
+	if topics == nil {
+		return nil
+	}
+	return &oncelog.ConflictStatus{Topics: topics}
+}

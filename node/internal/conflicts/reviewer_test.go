@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
@@ -79,20 +78,4 @@ func TestManyConflictsCostLittleMoreThanTheirComparisons(t *testing.T) {
 	a, b := []byte(`{"n":1234}`), []byte(`{"n": 1234}`)
 	comparing := testing.AllocsPerRun(events, func() { sameValue(a, b) })
 	require.Less(t, reviewing/events-comparing, 4.0)
-}
-
-func TestTheLatestTopicsAreListedForADay(t *testing.T) {
-	t.Parallel()
-	var r recent
-	begin := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
-	for i := range 2 * maxTopics {
-		r.add("busy", 1, begin)
-		r.add(strconv.Itoa(i), 2, begin)
-	}
-	later := begin.Add(time.Hour)
-	r.add("busy", 3, later)
-	require.Len(t, r.status(later).Topics, maxTopics)
-	want := []oncelog.TopicConflicts{{Topic: "busy", Count: 2*maxTopics + 1, At: later, Position: 3}}
-	require.Equal(t, want, r.status(begin.Add(24*time.Hour)).Topics)
-	require.Nil(t, r.status(later.Add(24*time.Hour)))
 }

@@ -79,7 +79,17 @@ type ValidationError struct {
 	Fields []FieldError
 	// What names the invalid object, such as "token". It's empty for events.
 	What string
+	// Check is [FailedSchema], [FailedLimits] or [FailedGrant] if well-formed events have failed that check. Otherwise, it's
+	// "". It's also "" in a client, because responses don't contain it.
+	Check string
 }
+
+// These are the values of [ValidationError.Check].
+const (
+	FailedSchema = "schema"
+	FailedLimits = "limits"
+	FailedGrant  = "grant"
+)
 
 // Error describes the first three errors.
 func (e *ValidationError) Error() string {

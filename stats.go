@@ -97,6 +97,9 @@ type Cluster struct {
 	BrokenLinks []BrokenLink
 	// HandoverWait is nil unless the leader should hand over because it's slow or can't reach a voter, but doesn't.
 	HandoverWait *HandoverWait
+	// SkippedUsage has the latest events of the last day that the meters couldn't measure, the latest first. The
+	// node that responds forgets them when it restarts.
+	SkippedUsage []SkippedUsage
 	// Health summarizes the other fields in words.
 	Health Health
 }
@@ -142,6 +145,10 @@ type Member struct {
 	CatchUp CatchUp
 	// Slow is nil unless the node is much slower than another voter.
 	Slow *Slowness
+	// Rejections has the ten causes for which the node has last rejected events, the latest first.
+	Rejections []Rejection
+	// SlowQueries has up to five: those that are running, starting with the oldest, and then those that ended last.
+	SlowQueries []SlowQuery
 	Vitals
 }
 

@@ -6,11 +6,28 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// audit returns the logger for changes that the sender of a request has made.
+// auditChange logs a change that the sender of a request has made, and keeps it for GET /audit. subject is what was
+// changed, or "". Only the line gets attrs.
+func (s *Server) auditChange(r *http.Request, action, subject string, attrs ...any) {
+	s.audit(r).Info(action, attrs...) //nolint:sloglint // each caller passes a constant
+	s.backend.NoteChange(oncelog.AuditedChange{By: senderOf(r), From: hostOf(r.RemoteAddr), Action: action, Subject: subject})
+}
+
+// listChanges handles GET /audit.
+func (s *Server) listChanges(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	return answerWith(s, w, r, s.backend.Audit, wire.AppendAudit)
+}
+
+// audit returns the logger for what the sender of a request has done. Call it directly only for routine work, such
+// as backups, which would push the changes out of GET /audit.
 func (s *Server) audit(r *http.Request) *slog.Logger {
 	return s.cfg.Audit.With("by", senderOf(r), "from", hostOf(r.RemoteAddr))
 }
@@ -20,8 +37,11 @@ func senderOf(r *http.Request) string {
 	if g := grantOf(r.Context()); g != nil {
 		return g.Name
 	}
-	return "anybody"
+	return noToken
 }
+
+// noToken is the name of a sender without a token.
+const noToken = "anybody"
 
 // denials logs requests whose senders lack the permission.
 type denials struct {

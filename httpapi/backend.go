@@ -48,6 +48,7 @@ type abilities interface {
 	bookkeeper
 	slowReporter
 	timekeeper
+	recorder
 }
 
 // adapter implements [abilities] for another program's backend. Each method calls the backend if it has the
@@ -71,6 +72,32 @@ func (a *adapter) Now() (now time.Time, isSure bool) {
 		return log.Now()
 	}
 	return time.Now(), true
+}
+
+func (a *adapter) NoteRejection(r oncelog.Rejection, isStranger bool) {
+	if log, ok := a.cfg.Log.(recorder); ok {
+		log.NoteRejection(r, isStranger)
+	}
+}
+
+func (a *adapter) BeginQuery(by, from, path string) (end func() (wasSlow bool)) {
+	if log, ok := a.cfg.Log.(recorder); ok {
+		return log.BeginQuery(by, from, path)
+	}
+	return func() bool { return false }
+}
+
+func (a *adapter) NoteChange(c oncelog.AuditedChange) {
+	if log, ok := a.cfg.Log.(recorder); ok {
+		log.NoteChange(c)
+	}
+}
+
+func (a *adapter) Audit(ctx context.Context) (oncelog.Audit, error) {
+	if log, ok := a.cfg.Log.(recorder); ok {
+		return log.Audit(ctx)
+	}
+	return oncelog.Audit{}, fmt.Errorf("%w: this log doesn't list changes", oncelog.ErrNotFound)
 }
 
 func (a *adapter) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {

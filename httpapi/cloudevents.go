@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -128,13 +129,15 @@ func locationOf(r *http.Request, id uint64) string {
 // decodeCloudEvent decodes the CloudEvent in a request.
 func decodeCloudEvent(h http.Header, in *requestBuffer, now time.Time) (oncelog.Event, error) {
 	if !isBinaryCloudEvent(h) {
-		return in.decoder.CloudEvent(in.body, now)
+		event, err := in.decoder.CloudEvent(in.body, now)
+		return event, in.blame(err)
 	}
 	attributes, err := attributesOf(h)
 	if err != nil {
 		return oncelog.Event{}, err
 	}
-	return in.decoder.BinaryCloudEvent(attributes, in.body, now)
+	event, err := in.decoder.BinaryCloudEvent(attributes, in.body, now)
+	return event, rejection.InTopic(err, attributes["type"])
 }
 
 // attributesOf returns the attributes of a CloudEvent in binary mode.

@@ -33,7 +33,7 @@ func (s *Server) transferLeadership(w http.ResponseWriter, r *http.Request) erro
 	return answerWith(s, w, r, func(ctx context.Context) (string, error) {
 		leader, err := s.cfg.Log.TransferLeadership(ctx, to)
 		if err == nil {
-			s.audit(r).Info("leadership transferred", "to", leader)
+			s.auditChange(r, "leadership transferred", leader, "to", leader)
 		}
 		return leader, err
 	}, func(dst []byte, leader string) ([]byte, error) { return wire.AppendLeader(dst, leader), nil })
@@ -53,7 +53,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Departure, error) {
 		departed, err := s.cfg.Log.Leave(ctx, request.Node, request.Force)
 		if err == nil {
-			s.audit(r).Info("node removed", "node", departed.Name, "id", departed.ID, "force", request.Force)
+			s.auditChange(r, "node removed", departed.Name, "node", departed.Name, "id", departed.ID, "force", request.Force)
 		}
 		return &departed, err
 	}, wire.AppendDeparture)

@@ -113,11 +113,11 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if created {
-		s.audit(r).Info("consumer made", "consumer", name)
+		s.auditChange(r, "consumer made", name, "consumer", name)
 		status = http.StatusCreated
 	} else if !slices.Equal(c.Topics, before.Topics) || c.Source != before.Source || !slices.Equal(c.Where, before.Where) {
 		// Conditions can contain personal data, so the node's output only gets their number.
-		s.audit(r).Info("the consumer gets other events", "consumer", name,
+		s.auditChange(r, "the consumer gets other events", name, "consumer", name,
 			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source,
 			"conditions", len(c.Where), "conditions_before", len(before.Where))
 	}
@@ -175,7 +175,7 @@ func (s *Server) removeConsumer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.audit(r).Info("consumer removed", "consumer", name)
+	s.auditChange(r, "consumer removed", name, "consumer", name)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -189,7 +189,7 @@ func (s *Server) seekConsumer(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Consumer, error) {
 		c, err := s.cfg.Consumers.SeekConsumer(ctx, r.PathValue("name"), after)
 		if err == nil {
-			s.audit(r).Info("consumer moved", "consumer", c.Name, "after", c.Done)
+			s.auditChange(r, "consumer moved", c.Name, "consumer", c.Name, "after", c.Done)
 		}
 		return &c, asUnknown(err)
 	}, wire.AppendConsumer)

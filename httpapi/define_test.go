@@ -57,6 +57,7 @@ const (
 		POST /cluster/leave
 		POST /cluster/unfence
 		POST /cluster/dismiss
+		GET /audit
 		GET /backup
 		POST /backup/reports
 		GET POST /tokens

@@ -26,7 +26,7 @@ func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.LostChange, error) {
 		left, err := s.backend.Dismiss(ctx, ids)
 		if err == nil {
-			s.audit(r).Info("lost changes dismissed", "changes", ids)
+			s.auditChange(r, "lost changes dismissed", "", "changes", ids)
 		}
 		return left, err
 	}, wire.AppendDismissed)

@@ -66,7 +66,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
 		erased, err := s.cfg.Eraser.Erase(ctx, e, tokenName(r))
 		if err == nil {
-			s.audit(r).Info("events erased",
+			s.auditChange(r, "events erased", "",
 				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason,
 				"refused", e.Refused)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -96,8 +97,12 @@ func asLaterPart(ctx context.Context) context.Context {
 	return context.WithValue(ctx, laterPartKey{}, true)
 }
 
-// admitted calls publish if the sender may publish all of the events now.
+// admitted calls publish if the sender may publish all of the events now. Its error has a topic for [rejection.CauseOf].
 func admitted(ctx context.Context, clock timekeeper, events []oncelog.Event, publish func() error) error {
+	return rejection.OfEvents(withinGrant(ctx, clock, events, publish), events)
+}
+
+func withinGrant(ctx context.Context, clock timekeeper, events []oncelog.Event, publish func() error) error {
 	g := grantOf(ctx)
 	if g == nil {
 		return publish()

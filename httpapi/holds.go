@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -60,6 +61,11 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	for i := range results {
+		if results[i].Err != nil {
+			s.noteFailure(r, results[i].Err)
+		}
+	}
 	body := wire.AppendHoldResultsWithFields(make([]byte, 0, 256*len(results)), results, s.neededFields())
 	s.write(w, http.StatusOK, jsonType, body)
 	return nil
@@ -104,7 +110,7 @@ func (s *Server) placeHolds(
 	var holds []oncelog.Hold
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) (err error) {
 		holds, err = decode(&in.decoder, in.body)
-		return err
+		return in.blame(err)
 	})
 	if err != nil {
 		return nil, err
@@ -115,6 +121,9 @@ func (s *Server) placeHolds(
 		results, err = s.cfg.Holds.PlaceHolds(ctx, holds)
 		return asUnknown(err)
 	})
+	for i := range results {
+		results[i].Err = rejection.InTopic(results[i].Err, holds[i].Topic)
+	}
 	return results, err
 }
 

@@ -64,6 +64,7 @@ Operations
   GET, PUT, DELETE /schemas             which payloads a topic accepts
   GET, POST /erasures                   erase events from the files of all nodes
   GET  /erasures/position               the position of an erased event
+  GET /audit                            who has changed what
   GET, POST /tokens; DELETE /tokens/{id}
 
 GET /openapi.json describes all of them in detail.

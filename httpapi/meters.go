@@ -59,12 +59,12 @@ func (s *Server) meterRoutes() []route {
 			"GET": s.meter, "PUT": s.createMeter, "PATCH": s.changeMeter, "DELETE": s.removeMeter,
 		}},
 		{"/meters/{name}/totals", read.except(rights{"DELETE": {access.Admin}}), methods{
-			"GET": s.meterTotals, "DELETE": s.forgetRows,
+			"GET": s.timed(s.meterTotals), "DELETE": s.forgetRows,
 		}},
 		{"/meters/{name}/keep", need{right: access.Admin}, methods{"PUT": s.setMeterKeep}},
 		{"/meters/{name}/thresholds", need{right: access.Admin}, methods{"PUT": s.setThresholds, "DELETE": s.removeThresholds}},
-		{"/meters/{name}/statement", read, methods{"GET": s.meterStatement}},
-		{"/meters/{name}/history", read, methods{"GET": s.meterHistory}},
+		{"/meters/{name}/statement", read, methods{"GET": s.timed(s.meterStatement)}},
+		{"/meters/{name}/history", read, methods{"GET": s.timed(s.meterHistory)}},
 	}
 }
 
@@ -127,7 +127,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 		return answer(s, w, http.StatusOK, &status, wire.AppendMeterStatus)
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
-	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
+	s.auditChange(r, "meter created", m.Name, "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
 		m.Window, "grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep, "aliases", m.Aliases)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
@@ -144,7 +144,7 @@ func (s *Server) setMeterKeep(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := s.backend.SetMeterKeep(ctx, r.PathValue("name"), keep)
 		if err == nil {
-			s.audit(r).Info("keep of a meter set", "meter", m.Name, "keep", keep)
+			s.auditChange(r, "keep of a meter set", m.Name, "meter", m.Name, "keep", keep)
 		}
 		return &m, asUnknown(err)
 	}, wire.AppendMeterStatus)
@@ -161,7 +161,7 @@ func (s *Server) removeMeter(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.audit(r).Info("meter removed", "meter", name)
+	s.auditChange(r, "meter removed", name, "meter", name)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -179,7 +179,7 @@ func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
 		forgotten, err := s.backend.Forget(ctx, f, tokenName(r))
 		if err == nil { // without the texts, which no journal may keep
-			s.audit(r).Info("rows of a meter forgotten", "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
+			s.auditChange(r, "rows of a meter forgotten", f.Meter, "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
 		}
 		return forgotten, asUnknown(err)
 	}, wire.AppendForgotten)

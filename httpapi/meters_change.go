@@ -25,7 +25,7 @@ func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := s.backend.ChangeMeter(ctx, r.PathValue("name"), change)
 		if err == nil { // without the conditions, which may name a customer who is forgotten later
-			s.audit(r).Info("meter changed", "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
+			s.auditChange(r, "meter changed", m.Name, "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
 				"aliases", m.Aliases, "protected", m.Protected, "revisions", max(len(m.Revisions), 1))
 		}
 		return &m, asUnknown(err)

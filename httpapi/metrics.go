@@ -70,7 +70,7 @@ func (s *Server) Collectors() []prometheus.Collector {
 		Name: "oncelog_http_followers",
 		Help: "Live streams of events and requests that wait for one, of 1,024 at most.",
 	}, func() float64 { return float64(len(s.waitingReaders)) })
-	return []prometheus.Collector{s.requests, connections, followers}
+	return []prometheus.Collector{s.requests, connections, followers, s.slowQueries}
 }
 
 // metrics handles GET /metrics.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -134,14 +135,15 @@ func singleEventError(err error) error {
 	return withFieldErrors(err, wire.ErrorsByEvent(invalid.Fields)[0])
 }
 
-// withFieldErrors returns an error of the same kind as err, with other field errors.
+// withFieldErrors returns an error of the same kind and topic as err, with other field errors.
 func withFieldErrors(err error, fieldErrors []oncelog.FieldError) error {
 	if wire.ProblemOf(err).Code == codeForbidden {
-		return forbiddenTopics(fieldErrors)
+		return rejection.Like(forbiddenTopics(fieldErrors), err)
 	}
 	other := &oncelog.ValidationError{Fields: fieldErrors}
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
 		other.What = invalid.What
+		other.Check = invalid.Check
 	}
-	return other
+	return rejection.Like(other, err)
 }

@@ -31,7 +31,7 @@ func (s *Server) publish(w http.ResponseWriter, r *http.Request) error {
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
 		event, err := in.decoder.Event(in.body)
 		sc.events = append(sc.events[:0], event)
-		return err
+		return in.blame(err)
 	})
 	if err != nil {
 		return err
@@ -78,10 +78,10 @@ func (s *Server) publishBatch(w http.ResponseWriter, r *http.Request) error {
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) (err error) {
 		if media == mediaCloudEvents {
 			sc.events, err = in.decoder.CloudEvents(sc.events[:0], in.body, s.now())
-			return err
+			return in.blame(err)
 		}
 		sc.events, err = in.decoder.Batch(sc.events[:0], in.body)
-		return err
+		return in.blame(err)
 	})
 	if err != nil {
 		return err

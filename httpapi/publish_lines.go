@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -64,6 +65,7 @@ type lineResponse interface {
 type lineResult struct {
 	line   int
 	errors []oncelog.FieldError
+	cause  rejection.Cause
 }
 
 // publishLines handles POST /publish/batch with a body of lines.
@@ -209,10 +211,11 @@ func (st *lineStream) decode() bool {
 		if !tooLong {
 			st.size += size
 			event, err = st.decoder.Event(line)
-			err = explainJoined(err, line)
+			err = rejection.InTopic(explainJoined(err, line), st.decoder.FaultyTopic())
 		}
 		if err != nil {
 			result.errors = wire.FieldErrors(err)
+			result.cause, _ = rejection.CauseOf(err)
 		} else {
 			st.sc.events = append(st.sc.events, event)
 		}
@@ -248,6 +251,7 @@ func (st *lineStream) answerBatch(ctx context.Context) error {
 	for _, result := range st.sc.results {
 		if result.errors != nil {
 			st.server.recordRejected(st.request, "line "+strconv.Itoa(result.line), result.errors[0])
+			st.server.noteRejection(st.request, result.cause)
 		}
 		st.answered = result.line
 	}
@@ -264,7 +268,8 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 		receipts, err := st.server.publishEvents(ctx, st.sc.events)
 		invalid, ok := errors.AsType[*oncelog.ValidationError](err)
 		if ok {
-			removed := st.removeInvalid(wire.ErrorsByEvent(invalid.Fields))
+			cause, _ := rejection.CauseOf(err)
+			removed := st.removeInvalid(wire.ErrorsByEvent(invalid.Fields), cause.Reason)
 			if removed {
 				continue
 			}
@@ -284,7 +289,7 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 
 // removeInvalid removes the events that have errors, given by their index, from the batch, and
 // records the errors for their lines. It reports whether there were any.
-func (st *lineStream) removeInvalid(faults map[int][]oncelog.FieldError) bool {
+func (st *lineStream) removeInvalid(faults map[int][]oncelog.FieldError, reason string) bool {
 	events := st.sc.events
 	kept, index := events[:0], 0
 	for i := range st.sc.results {
@@ -295,6 +300,8 @@ func (st *lineStream) removeInvalid(faults map[int][]oncelog.FieldError) bool {
 		result.errors = faults[index]
 		if result.errors == nil {
 			kept = append(kept, events[index])
+		} else {
+			result.cause = rejection.Cause{Topic: events[index].Topic, Reason: reason}
 		}
 		index++
 	}

@@ -130,6 +130,7 @@ func (r *lineResults) finish(err error) error {
 			st.abandonBody(r.out.w)
 			return err
 		}
+		st.server.noteFailure(st.request, err)
 		p := st.server.report(st.request, err)
 		// A status is safer than a broken response, which Caddy turns into a whole one. The receipts still follow. There
 		// is no Retry-After, because another node can take the retry immediately.

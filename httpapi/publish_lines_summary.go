@@ -95,6 +95,7 @@ func (s *lineSummary) finish(err error) error {
 		return s.send(http.StatusOK, jsonType)
 	}
 	st.abandonBody(s.w)
+	st.server.noteFailure(st.request, err)
 	p := st.server.report(st.request, err)
 	if st.accepted {
 		p.Outcome = wire.OutcomeUnknown // any other outcome would claim that the request has changed nothing

@@ -90,14 +90,14 @@ func (l grantedLog) publishWithinRate(
 		return receipts, err
 	}
 	if ctx.Value(firstPartKey{}) != nil {
-		return nil, limited
+		return nil, err
 	}
-	found, err := l.settlements.FindSettlements(ctx, events)
-	if err != nil {
-		return nil, asUnavailable(err)
+	found, findErr := l.settlements.FindSettlements(ctx, events)
+	if findErr != nil {
+		return nil, asUnavailable(findErr)
 	}
 	if len(found) == 0 {
-		return nil, limited
+		return nil, err
 	}
 	if slices.ContainsFunc(found, func(r oncelog.Receipt) bool { return !isSettlement(r) }) {
 		if l.settlements.HasOpenHolds() {
@@ -105,7 +105,7 @@ func (l grantedLog) publishWithinRate(
 		} else {
 			limited.singleOutRetries(found)
 		}
-		return nil, limited
+		return nil, err
 	}
 	return l.publishSettlements(ctx, events, found, publish)
 }

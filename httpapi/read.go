@@ -74,6 +74,9 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if wait == 0 && q.IsFiltered() {
+		defer s.timeQuery(r)()
+	}
 	warn := s.warnerFor(w, r, q)
 	if wait > 0 {
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)

@@ -46,7 +46,7 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.RetentionRule, error) {
 		err := s.cfg.Log.SetRetention(ctx, rule)
 		if err == nil {
-			s.audit(r).Info("retention set",
+			s.auditChange(r, "retention set", rule.Topic,
 				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
 				"forever", rule.Forever, "keep_keys", rule.KeepKeys)
 		}
@@ -71,7 +71,7 @@ func (s *Server) removeRetention(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.audit(r).Info("retention removed", "topic", topic)
+	s.auditChange(r, "retention removed", topic, "topic", topic)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

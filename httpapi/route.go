@@ -95,7 +95,7 @@ func (s *Server) newRoutes() []route {
 		{"/publish/batch", publish, methods{"POST": s.publishBatch}},
 		{"/events", read, methods{"GET": s.events}},
 		{"/events/{id}", read, methods{"GET": s.event}},
-		{"/aggregate", read, methods{"GET": s.aggregate}},
+		{"/aggregate", read, methods{"GET": s.timed(s.aggregate)}},
 		{"/topics", read, methods{"GET": s.topics}},
 		{"/stats", readAll, methods{"GET": s.stats}},
 		{"/cluster", readAll, methods{"GET": s.cluster}},
@@ -104,6 +104,7 @@ func (s *Server) newRoutes() []route {
 		{"/cluster/leave", admin, methods{"POST": s.leave}},
 		{"/cluster/unfence", admin, methods{"POST": s.unfence}},
 		{"/cluster/dismiss", admin, methods{"POST": s.dismiss}},
+		{"/audit", admin, methods{"GET": s.listChanges}},
 		{"/backup", admin, methods{"GET": s.backup}},
 		// Even a longer rule needs admin, because a check that it's longer would race with other changes.
 		{"/retention", admin.except(rights{"GET": {access.Define}}), methods{
@@ -189,6 +190,9 @@ func (s *Server) serveRoute(plain http.ResponseWriter, r *http.Request, rt *rout
 		err = s.dispatch(w, r, rt)
 	}
 	if err != nil {
+		if isPublication(r, rt) {
+			s.noteFailure(r, err)
+		}
 		if !errors.Is(err, errStalled) {
 			s.drain(w, r)
 		}

@@ -16,7 +16,7 @@ func TestMethodsOfPaths(t *testing.T) {
 	for path, allow := range map[string]string{
 		"/": read, "/ui/page.js": read, "/openapi.json": read, "/livez": read, "/readyz": read, "/metrics": read,
 		"/publish": write, "/publish/batch": write, "/inbox/shop": write,
-		"/events": read, "/events/7": read, "/topics": read, "/stats": read, "/backup": read,
+		"/events": read, "/events/7": read, "/topics": read, "/stats": read, "/backup": read, "/audit": read,
 		"/cluster": read, "/cluster/transfer-leadership": write, "/cluster/leave": write, "/cluster/unfence": write,
 		"/cluster/dismiss":         write,
 		"/session":                 "GET, HEAD, POST, DELETE, OPTIONS",

@@ -72,7 +72,7 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return nil, err
 		}
-		s.audit(r).Info("schema set", "topic", topic, "bytes", len(document), "pending", pending)
+		s.auditChange(r, "schema set", topic, "topic", topic, "bytes", len(document), "pending", pending)
 		return &wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.backend.SchemaWarnings(document)}, nil
 	}, wire.AppendSchemaChange)
 }
@@ -103,7 +103,7 @@ func (s *Server) removeSchema(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
 		pending, err := s.cfg.Schemas.RemoveSchema(ctx, topic)
 		if err == nil {
-			s.audit(r).Info("schema removed", "topic", topic, "pending", pending)
+			s.auditChange(r, "schema removed", topic, "topic", topic, "pending", pending)
 		}
 		return &wire.SchemaChange{Topic: topic, Pending: pending}, err
 	}, wire.AppendSchemaChange)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -38,10 +39,10 @@ type Server struct {
 	spool *spool.Space
 	// inboxes has the inboxes for webhooks by name. webhooks limits the bodies of webhooks that
 	// wait for the Log. This budget is separate, because anyone can send requests to an inbox.
-	inboxes  map[string]*Inbox
-	webhooks *semaphore.Weighted
-	conns    *connections
-	requests *prometheus.CounterVec
+	inboxes               map[string]*Inbox
+	webhooks              *semaphore.Weighted
+	conns                 *connections
+	requests, slowQueries *prometheus.CounterVec
 	// local has the connections of DialLocal, whose first call starts to serve them.
 	local      *pipes.Listener
 	serveLocal sync.Once
@@ -106,6 +107,7 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:       semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
 		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
+		slowQueries: newSlowQueryCounter(),
 		spool: spool.NewSpace(spool.Limits{
 			Dir: cfg.TempDir, Room: cfg.TempRoom, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,
 			// This can't be a part of memory, because many uploads use all of that to read ahead.
@@ -201,6 +203,11 @@ func (r room) leave() { <-r }
 type requestBuffer struct {
 	decoder wire.Decoder
 	body    []byte
+}
+
+// blame adds the topic of the first faulty event to the decoder's latest error, which may be nil.
+func (in *requestBuffer) blame(err error) error {
+	return rejection.InTopic(err, in.decoder.FaultyTopic())
 }
 
 // scratch holds the memory that a request uses until its response is sent.

@@ -225,6 +225,9 @@ func (s *Server) recordResults(r *http.Request, results []shipment.Result) {
 		} else {
 			s.recordRejected(r, place, fault)
 		}
+		if results[i].Fault != "" {
+			s.noteRejection(r, results[i].Cause())
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := set(ctx, r.PathValue("name"), t)
 		if err == nil {
-			s.audit(r).Info("thresholds of a meter set", "meter", m.Name, "notices", t.Notices,
+			s.auditChange(r, "thresholds of a meter set", m.Name, "meter", m.Name, "notices", t.Notices,
 				"percent", t.Percent, "total", t.Total, "balance", t.Balance, "of", t.Of, "new_rules", m.NewRules)
 		}
 		return &m, asUnknown(err)
@@ -57,7 +57,7 @@ func (s *Server) removeThresholds(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	s.audit(r).Info("thresholds of a meter removed", "meter", name)
+	s.auditChange(r, "thresholds of a meter removed", name, "meter", name)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -54,7 +54,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.audit(r).Info("token created", "token", created.ID, "name", settings.Name,
+	s.auditChange(r, "token created", created.ID, "token", created.ID, "name", settings.Name,
 		"can", settings.Can, "topics", settings.Topics, "expires", settings.Expires)
 	return answer(s, w, http.StatusCreated, &created, wire.AppendNewToken)
 }
@@ -75,7 +75,7 @@ func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
 		pending, err := s.cfg.Access.Tokens.Remove(ctx, id)
 		revoked.Pending = append(revoked.Pending, pending...)
 		if err == nil {
-			s.audit(r).Info("token revoked", "token", revoked.ID, "pending", revoked.Pending)
+			s.auditChange(r, "token revoked", revoked.ID, "token", revoked.ID, "pending", revoked.Pending)
 		}
 		return &revoked, err
 	}, wire.AppendRevokedToken)

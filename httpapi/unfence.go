@@ -28,7 +28,7 @@ func (s *Server) unfence(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Unfenced, error) {
 		u, err := s.backend.Unfence(ctx, force)
 		if u.InsteadOf != "" {
-			s.audit(r).Info("fence lifted", "instead_of", u.InsteadOf, "force", force)
+			s.auditChange(r, "fence lifted", "", "instead_of", u.InsteadOf, "force", force)
 		}
 		return u, err
 	}, wire.AppendUnfenced)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/inbox"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -54,7 +55,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 		if errors.Is(err, inbox.ErrSignature) {
 			return newProblem(http.StatusUnauthorized, codeSignature, "%v", err)
 		}
-		return err
+		return rejection.InTopic(err, box.Topic)
 	})
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 		receipts, err = store(append(sc.events[:0], event))
 	}
 	if err != nil {
-		return singleEventError(err)
+		return rejection.InTopic(singleEventError(err), event.Topic)
 	}
 	return s.writeReceipt(w, sc, &receipts[0])
 }

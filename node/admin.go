@@ -27,12 +27,14 @@ func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 }
 
 // clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
-// and adds when this node's next token expires, how absent members would catch up, what is slow, and the backups.
+// and adds when this node's next token expires, how absent members would catch up, what is slow, the backups,
+// and the skipped usage.
 func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
 	c := n.cluster.View(asked, answers)
 	n.keeper.Describe(&c, answers)
 	n.pace.Describe(&c)
 	c.Backup = n.backupStatus(&c, answers)
+	c.SkippedUsage = n.skippedUsage()
 	c.TokenExpires = n.tokens.NextExpiry(asked)
 	return c
 }

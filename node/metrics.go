@@ -69,6 +69,7 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 	n.scrapeCopy(s)
 	n.scrapeMemory(s)
 	n.scrapeMeters(s)
+	n.scrapeOnCall(s)
 	scrapeBackups(s, own.Backups)
 	scrapeExports(s, own.Exports, n.config.Clock())
 	s.Gauge("oncelog_disk_free_bytes", "Free space on the disk of the data directory.", metrics.OrNaN(n.disk.Free()))

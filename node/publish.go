@@ -23,7 +23,7 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok && invalid.Fields[0].Pointer != "/0/topic" {
 		// A single event isn't in an array, so "/0/payload" becomes "/payload". The error for too many topics
 		// keeps its "/0/topic", because programs may compare that pointer.
-		err = &oncelog.ValidationError{Fields: wire.ErrorsByEvent(invalid.Fields)[0]}
+		err = &oncelog.ValidationError{Fields: wire.ErrorsByEvent(invalid.Fields)[0], Check: invalid.Check}
 	}
 	if err != nil {
 		return oncelog.Receipt{}, err

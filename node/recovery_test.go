@@ -140,7 +140,7 @@ func TestNodesThatWereGivenUpStayOut(t *testing.T) {
 
 	id, err := datadir.Open(meets.c.DataDir, meets.c.Name)
 	require.NoError(t, err)
-	stores, err := openStores(meets.c.withDefaults(), id.Identity(), metrics.New(), raftlog.Options{Fail: func(err error) { t.Error(err) }})
+	stores, err := openStores(meets.c.withDefaults(), id.Identity(), metrics.New(), raftlog.Options{Fail: func(err error) { t.Error(err) }}, nil)
 	require.NoError(t, err)
 	asks := &membership.Cluster{Dir: id, Group: stores, Gossip: last.gossip, Guard: &membership.Guard{Dir: id, Group: stores, Dialer: last.guard.Dialer}}
 	require.Eventually(t, func() bool { return errors.Is(asks.CheckMember(t.Context(), meets.c.DataDir), ErrLeft) },
@@ -231,7 +231,7 @@ func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
 func TestANodeKnowsItsMembersFromTheLog(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "n1")
-	g, err := openStores(c.withDefaults(), datadir.Identity{NodeID: uuid.New()}, metrics.New(), raftlog.Options{Fail: func(err error) { t.Error(err) }})
+	g, err := openStores(c.withDefaults(), datadir.Identity{NodeID: uuid.New()}, metrics.New(), raftlog.Options{Fail: func(err error) { t.Error(err) }}, nil)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, g.CloseStores()) }()
 	members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "h:1"}, {ID: "b", Address: "h:2"}}}
@@ -322,7 +322,7 @@ func TestARecoveryThatWasCutShortGoesOn(t *testing.T) {
 
 	id, err := datadir.Open(c.DataDir, c.Name)
 	require.NoError(t, err)
-	g, err := openStores(c.withDefaults(), id.Identity(), metrics.New(), raftlog.Options{Fail: func(error) {}})
+	g, err := openStores(c.withDefaults(), id.Identity(), metrics.New(), raftlog.Options{Fail: func(error) {}}, nil)
 	require.NoError(t, err)
 	last, err := g.Log.LastIndex()
 	require.NoError(t, err)

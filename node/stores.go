@@ -35,7 +35,7 @@ func (n *Node) openStores() (err error) {
 	}
 	callbacks := raftlog.Options{Fail: n.fail, Lost: n.noteLoss, AnnounceJournal: n.dir.AnnounceJournal}
 	callbacks.BeginWrite, callbacks.EndWrite = n.writes.Begin, n.writes.End
-	if n.group, err = openStores(n.config, own, n.metrics, callbacks); err != nil {
+	if n.group, err = openStores(n.config, own, n.metrics, callbacks, n.noteSkipped); err != nil {
 		return err
 	}
 	n.undo = append(n.undo, n.group.CloseStores)
@@ -90,7 +90,9 @@ func checkParts(dir string, cluster uuid.UUID) error {
 
 // openStores opens the store with its state machine, and the Raft log. It completes the log's
 // options, whose Fail is also called if the store fails later.
-func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.Options) (g *consensus.Group, err error) {
+func openStores(
+	c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.Options, onSkipped func(uint32, oncelog.SkippedUsage),
+) (g *consensus.Group, err error) {
 	fail := log.Fail
 	g = &consensus.Group{Self: own.NodeID, Logger: c.Logger, StorePath: filepath.Join(c.DataDir, "store"), Fail: fail}
 	defer func() {
@@ -112,6 +114,7 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 		Logger:        c.Logger.With("component", "store"),
 		OnError:       fail,
 		OnStall:       m.Stalls.Record,
+		OnSkipped:     onSkipped,
 	}
 	c.store(&options)
 	if g.Store, err = store.Open(g.StorePath, options); err != nil {

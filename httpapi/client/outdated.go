@@ -115,6 +115,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "use meters", answer}
 	case strings.HasPrefix(r.path, holdsPath):
 		return &outdatedError{t, "use holds", answer}
+	case r.path == auditPath:
+		return &outdatedError{t, "list who changed what", answer}
 	case r.path == erasuresPath:
 		return &outdatedError{t, "erase events", answer}
 	case strings.HasPrefix(r.path, schemasPath) && !strings.Contains(p.Detail, "there is no schema"):

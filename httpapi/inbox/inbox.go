@@ -20,6 +20,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -50,7 +51,7 @@ func (i *Inbox) Check() error {
 	if _, known := schemes[i.Scheme]; !known {
 		return fmt.Errorf("scheme %q: must be %s, %s or %s", i.Scheme, GitHub, Stripe, Standard)
 	}
-	if !isTopic(i.Topic) {
+	if !rejection.IsTopic(i.Topic) {
 		return fmt.Errorf("topic %q: must be 1 to %d bytes of UTF-8 without control characters",
 			i.Topic, oncelog.MaxNameBytes)
 	}
@@ -65,12 +66,6 @@ func (i *Inbox) Check() error {
 
 // pathName matches a name that no client or proxy rewrites in a path.
 var pathName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
-
-// isTopic reports whether an event can have this topic or event_id.
-func isTopic(name string) bool {
-	probe := oncelog.Event{Topic: name, EventID: "x", Source: "x", Payload: []byte("{}"), Timestamp: time.Unix(0, 0)}
-	return probe.Validate() == nil
-}
 
 // Event checks the signature of a webhook and returns its event, with the timestamp now. If the
 // signed body can't be a payload, the payload is a [SignedBody] that contains it.
@@ -101,7 +96,7 @@ func (i *Inbox) Event(h http.Header, body []byte, now time.Time) (oncelog.Event,
 		return oncelog.Event{}, err
 	}
 	e := oncelog.Event{Topic: i.Topic, EventID: id, Timestamp: now.UTC(), Source: i.Name, Payload: payload}
-	if topic := i.Topic + "." + kind; kind != "" && (s.typeHeader != "" || isTopic(topic)) {
+	if topic := i.Topic + "." + kind; kind != "" && (s.typeHeader != "" || rejection.IsTopic(topic)) {
 		e.Topic = topic
 	}
 	return e, e.Validate()
@@ -163,7 +158,7 @@ func text(value jsontext.Value) string {
 		return ""
 	}
 	unquoted, err := jsontext.AppendUnquote(nil, value)
-	if err != nil || !isTopic(string(unquoted)) {
+	if err != nil || !rejection.IsTopic(string(unquoted)) {
 		return ""
 	}
 	return string(unquoted)

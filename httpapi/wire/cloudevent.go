@@ -68,6 +68,7 @@ func (d *Decoder) CloudEvent(text []byte, now time.Time) (oncelog.Event, error) 
 	var e oncelog.Event
 	err := d.read(text, func() error { return d.cloudEvent(&e, now) })
 	if err != nil {
+		d.faultyTopic = e.Topic
 		return oncelog.Event{}, err
 	}
 	return e, nil
@@ -342,13 +343,13 @@ func (d *Decoder) identify(e *oncelog.Event, c *cloudEvent) error {
 		}
 	}
 	fault(dataFault(c, texts[dataContentType]))
+	e.Topic = texts[cloudType]
 	if !valid {
 		return nil
 	}
 	if texts[cloudTime] != "" {
 		_ = e.Timestamp.UnmarshalText([]byte(texts[cloudTime])) // attributeFault has checked it
 	}
-	e.Topic = texts[cloudType]
 	e.Source = texts[cloudSource]
 	e.EventID = cloudEventID(texts[cloudSource], texts[cloudID])
 	err := e.Validate()

@@ -29,7 +29,13 @@ type Decoder struct {
 	// noElement outside a batch.
 	element int
 	member  string
+	// faultyTopic is the topic of the first event with an error.
+	faultyTopic string
 }
+
+// FaultyTopic returns the topic of the first faulty event, after a call has failed to decode events or holds. It's ""
+// if that topic wasn't decoded, and it may be invalid.
+func (d *Decoder) FaultyTopic() string { return d.faultyTopic }
 
 // errStop ends decoding early. The decoder's errors have the reason.
 var errStop = errors.New("stop")
@@ -40,6 +46,7 @@ func (d *Decoder) Event(text []byte) (oncelog.Event, error) {
 	var e oncelog.Event
 	err := d.read(text, func() error { return d.event(&e) })
 	if err != nil {
+		d.faultyTopic = e.Topic
 		return oncelog.Event{}, err
 	}
 	return e, nil
@@ -80,7 +87,12 @@ func (d *Decoder) readBatch(
 				return fmt.Errorf("a batch of more than %d events: %w", oncelog.MaxBatchEvents, oncelog.ErrTooLarge)
 			}
 			events = append(events, oncelog.Event{})
-			if err := event(&events[len(events)-1]); err != nil {
+			e, before := &events[len(events)-1], len(d.errors.fields)
+			err := event(e)
+			if before == 0 && (err != nil || len(d.errors.fields) > 0) {
+				d.faultyTopic = e.Topic
+			}
+			if err != nil {
 				return err
 			}
 			d.element++
@@ -99,6 +111,7 @@ func (d *Decoder) read(text []byte, value func() error) error {
 	d.errors = errorList{}
 	d.element = noElement
 	d.member = ""
+	d.faultyTopic = ""
 	s := &d.scan
 	s.reset(text)
 	defer s.release()

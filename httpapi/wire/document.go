@@ -49,20 +49,21 @@ func (d *topicDocument) stats() oncelog.TopicStats {
 }
 
 type clusterDocument struct {
-	ID               string                `json:"cluster_id"`
-	Leader           string                `json:"leader"`
-	Term             uint64                `json:"term"`
-	Voters           int                   `json:"voters"`
-	FailureTolerance int                   `json:"failure_tolerance"`
-	Nodes            []oncelog.Member      `json:"nodes"`
-	TokenExpires     time.Time             `json:"token_expires_at,omitzero"`
-	RestingRules     int                   `json:"resting_rules,omitzero"`
-	SecondLog        string                `json:"second_log,omitzero"`
-	LostChanges      []oncelog.LostChange  `json:"lost_changes,omitempty"`
-	Backup           *oncelog.BackupStatus `json:"backup,omitzero"`
-	BrokenLinks      []oncelog.BrokenLink  `json:"broken_links,omitempty"`
-	HandoverWait     *oncelog.HandoverWait `json:"handover_wait,omitzero"`
-	Health           oncelog.Health        `json:"health,omitzero"`
+	ID               string                 `json:"cluster_id"`
+	Leader           string                 `json:"leader"`
+	Term             uint64                 `json:"term"`
+	Voters           int                    `json:"voters"`
+	FailureTolerance int                    `json:"failure_tolerance"`
+	Nodes            []oncelog.Member       `json:"nodes"`
+	TokenExpires     time.Time              `json:"token_expires_at,omitzero"`
+	RestingRules     int                    `json:"resting_rules,omitzero"`
+	SecondLog        string                 `json:"second_log,omitzero"`
+	LostChanges      []oncelog.LostChange   `json:"lost_changes,omitempty"`
+	Backup           *oncelog.BackupStatus  `json:"backup,omitzero"`
+	BrokenLinks      []oncelog.BrokenLink   `json:"broken_links,omitempty"`
+	HandoverWait     *oncelog.HandoverWait  `json:"handover_wait,omitzero"`
+	SkippedUsage     []oncelog.SkippedUsage `json:"skipped_usage,omitempty"`
+	Health           oncelog.Health         `json:"health,omitzero"`
 }
 
 func (*clusterDocument) inMilliseconds() {}
@@ -90,26 +91,28 @@ type departureDocument struct {
 }
 
 type memberDocument struct {
-	Name               string            `json:"name"`
-	ID                 string            `json:"id"`
-	Role               oncelog.Role      `json:"role"`
-	Status             oncelog.Liveness  `json:"status"`
-	HTTPAddr           string            `json:"http_addr"`
-	RaftAddr           string            `json:"raft_addr"`
-	GossipAddr         string            `json:"gossip_addr"`
-	SeenAt             time.Time         `json:"seen_at"`
-	AppliedIndex       uint64            `json:"applied_index"`
-	Lag                uint64            `json:"lag"`
-	Level              bool              `json:"level"`
-	Version            string            `json:"version"`
-	Clock              time.Time         `json:"clock,omitzero"`
-	DiskFree           uint64            `json:"disk_free_bytes"`
-	DiskLow            bool              `json:"disk_low,omitzero"`
-	CertificateExpires time.Time         `json:"certificate_expires_at,omitzero"`
-	Secrets            []string          `json:"secrets,omitempty"`
-	Problem            string            `json:"problem,omitempty"`
-	CatchUp            oncelog.CatchUp   `json:"catch_up,omitempty"`
-	Slow               *oncelog.Slowness `json:"slow,omitzero"`
+	Name               string              `json:"name"`
+	ID                 string              `json:"id"`
+	Role               oncelog.Role        `json:"role"`
+	Status             oncelog.Liveness    `json:"status"`
+	HTTPAddr           string              `json:"http_addr"`
+	RaftAddr           string              `json:"raft_addr"`
+	GossipAddr         string              `json:"gossip_addr"`
+	SeenAt             time.Time           `json:"seen_at"`
+	AppliedIndex       uint64              `json:"applied_index"`
+	Lag                uint64              `json:"lag"`
+	Level              bool                `json:"level"`
+	Version            string              `json:"version"`
+	Clock              time.Time           `json:"clock,omitzero"`
+	DiskFree           uint64              `json:"disk_free_bytes"`
+	DiskLow            bool                `json:"disk_low,omitzero"`
+	CertificateExpires time.Time           `json:"certificate_expires_at,omitzero"`
+	Secrets            []string            `json:"secrets,omitempty"`
+	Problem            string              `json:"problem,omitempty"`
+	CatchUp            oncelog.CatchUp     `json:"catch_up,omitempty"`
+	Slow               *oncelog.Slowness   `json:"slow,omitzero"`
+	Rejections         []oncelog.Rejection `json:"rejections,omitempty"`
+	SlowQueries        []oncelog.SlowQuery `json:"slow_queries,omitempty"`
 	oncelog.Vitals
 }
 

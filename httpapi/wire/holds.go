@@ -44,18 +44,24 @@ func AppendHold(dst []byte, h *oncelog.Hold) ([]byte, error) {
 // Hold decodes one hold. It returns the same errors as [Decoder.Event].
 func (d *Decoder) Hold(text []byte) (h oncelog.Hold, err error) {
 	err = d.read(text, func() error { return d.hold(&h) })
+	if err != nil {
+		d.faultyTopic = h.Topic
+	}
 	return h, err
 }
 
 // Holds decodes an array of 1 to [oncelog.MaxBatchHolds] holds. It returns the same errors as
 // [Decoder.Batch].
 func (d *Decoder) Holds(text []byte) (holds []oncelog.Hold, err error) {
-	_, err = d.readBatch(nil, text, "must be an array of holds", func(*oncelog.Event) error {
+	_, err = d.readBatch(nil, text, "must be an array of holds", func(e *oncelog.Event) error {
 		if len(holds) == oncelog.MaxBatchHolds {
 			return fmt.Errorf("a batch of more than %d holds: %w", oncelog.MaxBatchHolds, oncelog.ErrTooLarge)
 		}
 		holds = append(holds, oncelog.Hold{})
-		return d.hold(&holds[len(holds)-1])
+		h := &holds[len(holds)-1]
+		err := d.hold(h)
+		e.Topic = h.Topic // for FaultyTopic
+		return err
 	})
 	if err != nil {
 		return holds, err

@@ -382,6 +382,8 @@ type Identity struct {
 	Backups BackupReports `json:"backups,omitzero"`
 	// Exports has the same for each export, by its name.
 	Exports map[string]BackupReports `json:"exports,omitempty"`
+	// Audit has the latest changes through this node's API, newest first. Earlier versions drop it too.
+	Audit []oncelog.AuditedChange `json:"audit,omitempty"`
 }
 
 // BackupReports records when a node last heard that a nightly backup was saved, and that one failed.

@@ -243,6 +243,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		a := answers[id]
 		// A node that is down keeps its last figures, and SeenAt shows their age.
 		m.Vitals = a.Vitals
+		m.Rejections, m.SlowQueries = a.recentLists(asked)
 		m.SeenAt = a.At
 		m.AppliedIndex = a.Applied
 		m.DiskFree = a.DiskFree

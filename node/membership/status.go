@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/lineage"
+	"github.com/oncelog/oncelog/node/internal/recent"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -115,6 +116,9 @@ type Status struct {
 	Backup *archive.Report `json:"backup,omitempty"`
 	// Lineage means that the node's API accepts a log's id in addition to a position.
 	Lineage bool `json:"lineage"`
+	// These two would belong in Vitals, which must stay comparable. Earlier versions omit them.
+	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
+	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`
 
 	// Vitals has the fields that GET /cluster shows, too.
 	oncelog.Vitals
@@ -138,6 +142,23 @@ type Answer struct {
 	Status
 	At time.Time
 }
+
+// recentLists returns the rejections and the slow queries that still apply at the time of the latest responses.
+func (a *Answer) recentLists(asked time.Time) ([]oncelog.Rejection, []oncelog.SlowQuery) {
+	silence := asked.Sub(a.At)
+	if silence >= recent.Retention {
+		return nil, nil
+	}
+	queries := slices.Clone(a.SlowQueries)
+	for i := range queries {
+		// A query may have killed its node, so it stays listed. But it must not seem to run forever.
+		queries[i].Running = queries[i].Running && silence < maxRunningSilence
+	}
+	return slices.Clone(a.Rejections), queries
+}
+
+// maxRunningSilence is long enough for a node whose queries use all its CPU time.
+const maxRunningSilence = 10 * time.Second
 
 // askStatus asks a node for its status.
 func askStatus(ctx context.Context, c *rpc.Client, node uuid.UUID) (s Status, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/invariant"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
@@ -54,6 +55,9 @@ type Options struct {
 	// OnStall is called with true when writes start to wait for the disk, and with false when they
 	// continue. It must not block.
 	OnStall func(waiting bool)
+	// OnSkipped is called by each Write with the latest new event that a meter couldn't measure, once for each meter
+	// and reason. It gets the meter's number. It must neither block nor use the store.
+	OnSkipped func(meter uint32, s oncelog.SkippedUsage)
 	// Only tests set sizes. trustsKeys overrides [invariant.CompareKeys], for tests that watch the reads.
 	sizes      keySizes
 	trustsKeys bool
@@ -80,6 +84,9 @@ func (o Options) withDefaults() (Options, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnStall == nil {
 		o.OnStall = func(bool) {}
+	}
+	if o.OnSkipped == nil {
+		o.OnSkipped = func(uint32, oncelog.SkippedUsage) {}
 	}
 	if o.OnError == nil {
 		o.OnError = func(error) {}

@@ -64,6 +64,14 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 		conflict.Payload = []byte(`{"other":true}`)
 		_, err = n.Client().Publish(t.Context(), conflict)
 		require.NoError(t, err)
+		free := anEvent(n.Name())
+		free.Topic = "usage"
+		_, err = n.Client().Publish(t.Context(), free)
+		require.NoError(t, err)
+		unlimited := anEvent("unlimited")
+		unlimited.Limits = oncelog.Limits{"missing": "1"}
+		_, err = n.Client().Publish(t.Context(), unlimited) // this also makes the node catch up
+		require.ErrorIs(t, err, oncelog.ErrInvalid)
 		scraped := scrape(t, n)
 		families := parse(t, scraped)
 		require.Equal(t, want, shapes(families), "the metrics of %s and %s", n, listed)

@@ -105,7 +105,7 @@ func (publish Publisher) batch(ctx context.Context, open []Result, events []once
 				small = true
 				continue
 			}
-			if kept := reject(open, events, wire.ErrorsByEvent(invalid.Fields)); len(kept) < len(events) {
+			if kept := reject(open, events, wire.ErrorsByEvent(invalid.Fields), reasonOf(err)); len(kept) < len(events) {
 				if ctx.Err() != nil {
 					return oncelog.ErrNotApplied
 				}
@@ -144,7 +144,7 @@ func smallBatch(events []oncelog.Event) []oncelog.Event {
 
 // reject rejects the events that have faults, given by their index, and returns the others. open has
 // the results of the records that aren't published yet.
-func reject(open []Result, events []oncelog.Event, faults map[int][]oncelog.FieldError) []oncelog.Event {
+func reject(open []Result, events []oncelog.Event, faults map[int][]oncelog.FieldError, reason uint8) []oncelog.Event {
 	// An error lists only the first events. Rejecting the other events of a forbidden topic too saves
 	// up to a thousand attempts.
 	forbidden := make(map[string]string)
@@ -164,6 +164,8 @@ func reject(open []Result, events []oncelog.Event, faults map[int][]oncelog.Fiel
 		}
 		if r.Fault == "" {
 			kept = append(kept, events[index])
+		} else {
+			r.reason = reason
 		}
 		index++
 	}

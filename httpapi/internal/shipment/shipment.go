@@ -21,10 +21,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -92,8 +94,30 @@ type Result struct {
 	ID       uint64
 	Status   oncelog.Status
 	Conflict bool
+	// reason is an index into reasons. Like hasBadTopic, it fits into the padding, and only applies with a Fault.
+	reason      uint8
+	hasBadTopic bool
 	// Fault is the reason why the record is invalid, or "".
 	Fault string
+}
+
+// reasons are those for which a single record can be rejected. The first one also stands for a protocol's own errors.
+var reasons = []string{
+	string(wire.CodeInvalidEvent), string(wire.CodeNotJSON), string(wire.CodeTooLarge), "forbidden",
+	oncelog.FailedSchema, oncelog.FailedGrant,
+}
+
+func reasonOf(err error) uint8 {
+	cause, _ := rejection.CauseOf(err)
+	return uint8(max(slices.Index(reasons, cause.Reason), 0))
+}
+
+// Cause returns what a node lists about a record with a Fault.
+func (r *Result) Cause() rejection.Cause {
+	if r.hasBadTopic {
+		return rejection.Cause{Reason: reasons[r.reason]}
+	}
+	return rejection.Cause{Topic: r.Topic, Reason: reasons[r.reason]}
 }
 
 // Rejection returns the reason why the record isn't in the log, or "" if it is.
@@ -175,10 +199,14 @@ func (s *Shipment) Reject(key oncelog.Key, reason error) error {
 		s.parts.skip()
 		return nil
 	}
-	key.Topic = shortened(s.topicOf(key.Topic))
+	topic := s.topicOf(key.Topic)
+	key.Topic = shortened(topic)
 	key.EventID = shortened(key.EventID)
 	s.resultSize += len(key.EventID)
-	return s.add(Result{Key: key, Fault: describe(wire.FieldErrors(reason)[0])})
+	return s.add(Result{
+		Key: key, Fault: describe(wire.FieldErrors(reason)[0]),
+		reason: reasonOf(reason), hasBadTopic: !rejection.IsTopic(topic),
+	})
 }
 
 // shortened returns the beginning of a name that is too long for a response to repeat it.

@@ -37,7 +37,7 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now t
 		}
 	}
 	slices.SortFunc(faults, func(a, b fault) int { return a.event - b.event })
-	return s.errorFor(events, faults)
+	return s.errorFor(events, faults, oncelog.FailedGrant)
 }
 
 // grantedBy returns the meters for which some of the events are grants. A balance that is being built

@@ -97,11 +97,11 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	case !o.IsRefused():
 		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left, WindowEnds: r.WindowEnds}, nil
 	case reason == meter.NotHoldable:
-		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
+		err = &oncelog.ValidationError{What: "hold", Check: oncelog.FailedLimits, Fields: []oncelog.FieldError{{
 			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed or changed",
 		}}}
 	case reason == meter.Expired: // this includes a key whose event was refused for that reason
-		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
+		err = &oncelog.ValidationError{What: "hold", Check: oncelog.FailedLimits, Fields: []oncelog.FieldError{{
 			Pointer: "/limits/" + r.Meter, Detail: windowHasExpired,
 		}}}
 	case reason == meter.OtherHolder:

@@ -70,7 +70,7 @@ func (r *Registry) check(ctx context.Context, events []oncelog.Event, caughtUp b
 	if all == nil {
 		return nil
 	}
-	return &oncelog.ValidationError{Fields: all}
+	return &oncelog.ValidationError{Fields: all, Check: oncelog.FailedSchema}
 }
 
 // budget returns the budget for those events of a request that have a schema.

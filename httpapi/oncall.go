@@ -1,0 +1,78 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/internal/rejection"
+)
+
+// recorder is a [Log] that lists what has gone wrong, and who has changed what.
+type recorder interface {
+	// NoteRejection sets Count and At itself. isStranger means that the sender lacks a valid token or signature.
+	NoteRejection(r oncelog.Rejection, isStranger bool)
+	// BeginQuery starts to time a query. The caller must call end once.
+	BeginQuery(by, from, path string) (end func() (wasSlow bool))
+	// NoteChange sets At and Node itself.
+	NoteChange(c oncelog.AuditedChange)
+	Audit(ctx context.Context) (oncelog.Audit, error)
+}
+
+// isPublication reports whether a request publishes events or places holds. rt is nil if the path has no route.
+func isPublication(r *http.Request, rt *route) bool {
+	return isStrayShipment(r) || rt != nil && isWrite(r) && (rt.needs.right == access.Publish || rt.needs.signature)
+}
+
+// noteFailure lists the error of a publication, if it's a rejection.
+func (s *Server) noteFailure(r *http.Request, err error) {
+	if cause, ok := rejection.CauseOf(err); ok {
+		s.noteRejection(r, cause)
+	}
+}
+
+func (s *Server) noteRejection(r *http.Request, cause rejection.Cause) {
+	entry := oncelog.Rejection{By: senderOf(r), From: hostOf(r.RemoteAddr), Topic: cause.Topic, Reason: cause.Reason}
+	if cause.Reason == string(codeUnauthenticated) || cause.Reason == string(codeSignature) {
+		s.backend.NoteRejection(oncelog.Rejection{By: noToken, From: entry.From, Reason: string(codeUnauthenticated)}, true)
+		return
+	}
+	// Some checks, such as that of TLS, come before the token's. A webhook only has a topic once its signature is checked.
+	isStranger := s.cfg.Access.IsRoot != nil && grantOf(r.Context()) == nil && cause.Topic == ""
+	s.backend.NoteRejection(entry, isStranger)
+}
+
+// newSlowQueryCounter returns the counter of slow queries. Its series start at 0, so that Prometheus notices the first one.
+func newSlowQueryCounter() *prometheus.CounterVec {
+	slow := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "oncelog_http_slow_queries_total",
+		Help: "Queries that took at least 2 seconds, by documented path.",
+	}, []string{"path"})
+	for _, path := range []string{
+		"/aggregate", "/events", "/meters/{name}/totals", "/meters/{name}/statement", "/meters/{name}/history",
+	} {
+		slow.WithLabelValues(path)
+	}
+	return slow
+}
+
+// timeQuery starts to time a query. The handler must defer end, because it may close the connection with a panic.
+func (s *Server) timeQuery(r *http.Request) (end func()) {
+	wasSlow := s.backend.BeginQuery(senderOf(r), hostOf(r.RemoteAddr), r.Pattern)
+	return func() {
+		if wasSlow() {
+			s.slowQueries.WithLabelValues(r.Pattern).Inc()
+		}
+	}
+}
+
+// timed returns a handler whose requests all count as queries.
+func (s *Server) timed(h handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		defer s.timeQuery(r)()
+		return h(w, r)
+	}
+}

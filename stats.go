@@ -147,7 +147,7 @@ type Member struct {
 	Slow *Slowness
 	// Rejections has the ten causes for which the node has last rejected events, the latest first.
 	Rejections []Rejection
-	// SlowQueries has up to five: those that are running, starting with the oldest, and then those that ended last.
+	// SlowQueries has up to five queries: the running ones, starting with the oldest, and then the latest that ended.
 	SlowQueries []SlowQuery
 	Vitals
 }

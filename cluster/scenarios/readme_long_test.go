@@ -41,6 +41,10 @@ func TestReadmeWorksWhenPasted(t *testing.T) {
 					requireShown(t, e[2], r.run(t, s, ports.Replace("export ONCELOG_TARGETS=http://localhost:8080\n"+e[1])))
 				}
 			}
+			for n := range 3 {
+				metrics := r.run(t, s, fmt.Sprintf("curl -s localhost:%d/metrics | grep -e ^oncelog_meter_ -e ^oncelog_recent_\n", port+n))
+				require.NotRegexp(t, "oncelog_recent_rejections|oncelog_meter_skipped_position", metrics, "these raise alerts")
+			}
 			if i == 0 {
 				r.requireDemo(t, s, readDocument(t, "docs/getting-started.md"))
 			}

@@ -8,6 +8,7 @@ import { age, clock, lagText, several, sizeText, whole } from './format.js';
 import './publish.js';
 import { may } from './session.js';
 import * as tail from './tail.js';
+import { drawTroubles } from './troubles.js';
 
 const rememberedSeconds = 900;
 const shownTopics = 8;
@@ -46,6 +47,7 @@ function draw(frame) {
   frame.cluster.nodes.forEach((node) => drawNode(node, frame));
   const responding = frame.cluster.nodes.filter((node) => node.seen_at >= frame.at);
   drawWarnings(frame.cluster.nodes, responding);
+  drawTroubles(frame.cluster);
   drawDisks(responding);
   drawTotals(frame.stats);
   drawChanges();
@@ -161,7 +163,7 @@ function drawChanges() {
     h('span', {}, changeText(c)),
     c.gap_ms != null && h('b', {}, `${whole(c.gap_ms)} ms at ${c.name}`));
   update($('changes'), changes.slice(-8).reverse().map(row),
-    !changes.length && h('li', { class: 'none' }, 'No changes in the last 15 minutes.'));
+    !changes.length && h('li', { class: 'none' }, 'No node has failed or taken the lead in the last 15 minutes.'));
 }
 
 // drawTopics shows the topics that have the most events now. There are count topics in all.

@@ -72,6 +72,21 @@ groups:
           summary: 'Events of the topic {{ $labels.topic }} were not stored, because their event_id was reused'
           do: '"oncelog get {{ $value | printf "%.0f" }}" shows a stored event whose event_id came again with another payload. Fix its publisher, and publish the missing events with new ids.'
           runbook: publish.md#what-conflict-means
+      # These two also last for a day. If you expect them somewhere, leave that out, as in {by!="staging"}.
+      - alert: OncelogRequestsRejected
+        expr: sum by (job, by, topic, reason) (oncelog_recent_rejections{reason=~"schema|limits|grant|invalid_event"})
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Events from {{ $labels.by }}{{ with $labels.topic }} for the topic {{ . }}{{ end }} were rejected: {{ $labels.reason }}'
+          do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.'
+          runbook: troubleshooting.md#events-are-missing
+      - alert: OncelogUsageSkipped
+        expr: max by (job, meter, reason) (oncelog_meter_skipped_position)
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The meter {{ $labels.meter }} could not measure some events: {{ $labels.reason }}'
+          do: '"oncelog get {{ $value | printf "%.0f" }}" shows the latest one. Fix its publisher, and bill the missing usage with new events.'
+          runbook: troubleshooting.md#events-are-missing
       # Senders of webhooks stop retrying soon, and some never retry. There may be only a few webhooks an hour.
       - alert: OncelogWebhooksTurnedAway
         expr: >

@@ -39,6 +39,33 @@ tests:
         alertname: OncelogConflicts
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, topic: usage }, exp_annotations: { summary: 'Events of the topic usage were not stored, because their event_id was reused', do: '"oncelog get 12345678" shows a stored event whose event_id came again with another payload. Fix its publisher, and publish the missing events with new ids.', runbook: publish.md#what-conflict-means } }]
       - { eval_time: 2h, alertname: OncelogConflicts }
+  # Rejections at two nodes are one alert. Senders that only have to wait, or lack a token, raise none.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_recent_rejections{job="o",instance="n1",by="shop",topic="usage",reason="schema"}', values: '_x10 1x60' }
+      - { series: 'oncelog_recent_rejections{job="o",instance="n2",by="shop",topic="usage",reason="schema"}', values: '_x10 4x60' }
+      - { series: 'oncelog_recent_rejections{job="o",instance="n2",by="cron",reason="invalid_event"}', values: '_x10 1x60' }
+      - { series: 'oncelog_recent_rejections{job="o",instance="n1",by="shop",topic="usage",reason="rate_limited"}', values: '9x120' }
+      - { series: 'oncelog_recent_rejections{job="o",instance="n1",by="anybody",reason="unauthenticated"}', values: '9x120' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OncelogRequestsRejected }
+      - eval_time: 1h
+        alertname: OncelogRequestsRejected
+        exp_alerts:
+          - { exp_labels: { severity: ticket, job: o, by: shop, topic: usage, reason: schema }, exp_annotations: { summary: 'Events from shop for the topic usage were rejected: schema', do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+          - { exp_labels: { severity: ticket, job: o, by: cron, reason: invalid_event }, exp_annotations: { summary: 'Events from cron were rejected: invalid_event', do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+      - { eval_time: 2h, alertname: OncelogRequestsRejected }
+  # All nodes skip the same usage, but one is a little behind.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_meter_skipped_position{job="o",instance="n1",meter="wallet",reason="no_amount"}', values: '_x10 12345678x60' }
+      - { series: 'oncelog_meter_skipped_position{job="o",instance="n2",meter="wallet",reason="no_amount"}', values: '_x10 12345600x60' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OncelogUsageSkipped }
+      - eval_time: 1h
+        alertname: OncelogUsageSkipped
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, meter: wallet, reason: no_amount }, exp_annotations: { summary: 'The meter wallet could not measure some events: no_amount', do: '"oncelog get 12345678" shows the latest one. Fix its publisher, and bill the missing usage with new events.', runbook: troubleshooting.md#events-are-missing } }]
+      - { eval_time: 2h, alertname: OncelogUsageSkipped }
   # A token and a certificate end 15 days after 1970 began; a node without either says +Inf.
   - interval: 1m
     input_series:

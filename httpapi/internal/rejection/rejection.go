@@ -1,4 +1,4 @@
-// Package rejection finds the topic and the reason under which a node lists an error of publishing.
+// Package rejection finds the topic and the reason of an error of publishing, for the node's list of rejections.
 package rejection
 
 import (

@@ -73,7 +73,7 @@ func measured(q *oncelog.SlowQuery) oncelog.SlowQuery {
 	return now
 }
 
-// Values returns the slow queries: first those that are running, starting with the oldest, and then those that ended last.
+// Values returns the running queries, starting with the oldest, and then the queries that ended last.
 func (qs *Queries) Values() (all []oncelog.SlowQuery) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

@@ -72,7 +72,7 @@ func (r *Rejections) mayLog(isStranger bool) bool {
 func (r *Rejections) Values() []oncelog.Rejection {
 	all := r.known.Values()
 	for _, e := range r.strangers.Values() {
-		// A token may be named "anybody", and Prometheus rejects a scrape in which two series have the same labels.
+		// A token may be named "anybody", and Prometheus rejects a scrape that repeats a series.
 		i := slices.IndexFunc(all, func(k oncelog.Rejection) bool { return k.By == e.By && k.Topic == e.Topic && k.Reason == e.Reason })
 		if i < 0 && len(all) < maxRejections {
 			all = append(all, e)

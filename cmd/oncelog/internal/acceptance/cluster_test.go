@@ -154,4 +154,11 @@ func TestDemo(t *testing.T) {
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Len(t, entries, 6, "a directory that was named is kept: three nodes and three logs")
+	for _, entry := range entries {
+		if !entry.IsDir() {
+			output, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+			require.NoError(t, err)
+			require.NotRegexp(t, `couldn't measure|events were rejected.*reason=(schema|limits|grant|invalid_event)`, string(output), "these raise alerts")
+		}
+	}
 }

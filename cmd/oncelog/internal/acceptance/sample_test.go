@@ -23,5 +23,6 @@ func TestSampleStoresEachEventOnce(t *testing.T) {
 	require.Regexp(t, `(?m)^billing,[1-3]\r?$`,
 		good(t, "", "aggregate", target, "-t", "logs", "--where", "level=error", "--since", "1h", "--by", "service", "-o", "csv"))
 	require.Regexp(t, `"granted":"250".*"skipped":\[\]`, good(t, "", "meter", "show", "sample-wallet", target, "--where=customer=acme", "-o", "json"))
+	require.NotRegexp(t, "skipped_usage|rejections", good(t, "", "status", target, "-o", "json"), "these raise alerts")
 	require.Contains(t, do(t, "", "sample", target, "--days=0").err, "--days 0: must be 1 to 3650")
 }

@@ -122,7 +122,7 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 		read.NewAggregateCommand(c), read.NewTopicsCommand(c), read.NewStatsCommand(c),
 		meter.NewCommand(c), consume.NewCommand(c), export.NewCommand(c))
 	addGroup(root, "Operate a cluster:",
-		admin.NewStatusCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
+		admin.NewStatusCommand(c), admin.NewAuditCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
 		admin.NewUnfenceCommand(c), admin.NewDismissCommand(c), admin.NewSchemaCommand(c), admin.NewRetentionCommand(c),
 		apply.NewCommand(c), apply.NewDefinitionsCommand(c),
 		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), serve.NewDrainJournalCommand(c),

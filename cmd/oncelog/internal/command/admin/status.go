@@ -39,6 +39,9 @@ func NewStatusCommand(c *console.Console) *cobra.Command {
 		Short: "Show the cluster's health and its nodes",
 		Long: `Show the cluster's health and its nodes.
 
+It also lists what has gone wrong in the last day: conflicts, usage that a meter
+couldn't measure, rejected events and slow queries.
+
 The exit status is 1 if the cluster can't store events: it has no leader, no
 node responds, or all disks are full.`,
 		Example: `  oncelog status
@@ -205,6 +208,9 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	showMemoryWarnings(c, view.Nodes)
 	showKeyWarning(c, view.Nodes)
 	showConflicts(c, view.Nodes)
+	showSkippedUsage(c, view.SkippedUsage)
+	showRejections(c, view.Nodes)
+	showSlowQueries(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
 		showLostChanges(c, view.LostChanges)

@@ -1,0 +1,65 @@
+//go:build long
+
+package page
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+)
+
+func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
+	nodes := startForPage(t, cluster.Options{}).Nodes()
+	for i, n := range nodes {
+		e := oncelog.Event{Topic: "usage", EventID: "r1", Source: "gateway", Timestamp: time.Now(), Payload: fmt.Appendf(nil, `{"n":%d}`, i)}
+		_, err := n.Client().Publish(t.Context(), e)
+		require.NoError(t, err)
+	}
+	page := browsertest.Open(t, nodes[0].URL())
+	page.Await(browsertest.Text("#node-warnings"), `2 conflicts in usage: .* that of event 1\.`)
+	picture(page, "conflicts")
+	require.Equal(t, "0", page.Value(`document.querySelector('#troubles').offsetHeight`))
+
+	markup := `<img src=x onerror=alert(1)>` + strings.Repeat("W", 200)
+	createPageMeter(t, nodes[0], oncelog.Meter{Name: "wallet", Topics: oncelog.TopicPatterns{"usage"}, Sum: "usd"})
+	for _, n := range nodes {
+		e := oncelog.Event{Topic: "usage", EventID: "r2", Source: "gateway", Timestamp: time.Now(), Payload: []byte(`{"cost":7}`)}
+		_, err := n.Client().Publish(t.Context(), e)
+		require.NoError(t, err)
+		e.Topic, e.Limits = markup, oncelog.Limits{"gone": "1"}
+		_, err = n.Client().Publish(t.Context(), e)
+		require.ErrorIs(t, err, oncelog.ErrInvalid)
+	}
+	const cells = `[...document.querySelectorAll('#%s td')].map((td) => td.textContent).join('|')`
+	page.Await(fmt.Sprintf(cells, "rejections"), `anybody\|[\d.]+\|`+regexp.QuoteMeta(markup)+`\|limits\|3\|[\d:]+`)
+	page.Await(fmt.Sprintf(cells, "skipped-usage"), `wallet\|no amount, so it was free\|2\|[\d:]+`)
+	require.Equal(t, "0", page.Value(`document.querySelectorAll('img').length`))
+
+	// Without a majority, a query waits.
+	for _, n := range nodes[1:] {
+		require.NoError(t, n.Stop(t.Context()))
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	asking.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = nodes[0].Client().Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
+		}
+	})
+	page.Await(fmt.Sprintf(cells, "slow-queries"), `anybody\|[\d.]+\|/aggregate\|n1\|[\d.]+ s, running\|.*`)
+	picture(page, "troubles")
+	page.View(390, "light")
+	page.Await(`document.documentElement.scrollWidth - document.documentElement.clientWidth`, "0")
+}

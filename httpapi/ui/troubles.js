@@ -1,0 +1,42 @@
+// The tables of the view Cluster that show what has gone wrong in the last day. A healthy cluster has none.
+
+import { linkToEvent } from './address.js';
+import { $, h, update } from './dom.js';
+import { clock, whole } from './format.js';
+
+const skipTexts = {
+  no_amount: 'no amount, so it was free',
+  no_group: 'no group, so it counts for null',
+  overlong: 'group too long, so it was left out',
+};
+
+export function drawTroubles({ nodes, skipped_usage: skipped = [] }) {
+  const event = (position) => h('a', { href: linkToEvent(position) }, whole(position));
+  const queries = nodes.flatMap((node) => (node.slow_queries ?? []).map((query) => ({ node: node.name, ...query })));
+  update($('troubles'),
+    table('skipped-usage', "Usage that meters couldn't measure", ['meter', 'fault', 'latest event', 'time'],
+      skipped.map((s) => [s.meter, skipTexts[s.reason] ?? s.reason, event(s.position), clock(s.at)])),
+    table('rejections', 'Rejected events', ['token', 'from', 'topic', 'reason', 'count', 'latest'],
+      rejectionsOf(nodes).map((r) => [r.by, r.from, r.topic ?? '', r.reason, whole(r.count), clock(r.at)])),
+    table('slow-queries', 'Slow queries', ['token', 'from', 'path', 'node', 'time', 'start'],
+      queries.map((q) => [q.by, q.from, q.path, q.node, `${q.seconds.toFixed(1)} s${q.running ? ', running' : ''}`, clock(q.at)])));
+}
+
+// rejectionsOf adds up the rejections of all nodes by token, topic and reason. The latest comes first.
+function rejectionsOf(nodes) {
+  const sums = new Map();
+  for (const r of nodes.flatMap((node) => node.rejections ?? []).sort((a, b) => b.at - a.at)) {
+    const key = JSON.stringify([r.by, r.topic, r.reason]);
+    const latest = sums.get(key) ?? { ...r, count: 0 };
+    sums.set(key, { ...latest, count: latest.count + r.count });
+  }
+  return [...sums.values()];
+}
+
+function table(id, title, columns, rows) {
+  return rows.length > 0 && h('section', { id },
+    h('h2', {}, title),
+    h('div', { tabindex: 0, role: 'group', 'aria-label': title }, h('table', {},
+      h('thead', {}, h('tr', {}, columns.map((name) => h('th', { scope: 'col' }, name)))),
+      h('tbody', {}, rows.map((cells) => h('tr', {}, cells.map((cell) => h('td', { title: typeof cell === 'string' && cell.length > 30 && cell }, cell))))))));
+}

@@ -70,6 +70,13 @@ func (fixedMeters) ForgetRows(context.Context, string, []string) (oncelog.Forgot
 	return oncelog.Forgotten{}, nil
 }
 
+func (fixedMeters) ChangeMeter(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error) {
+	original := oncelog.MeterRevision{Topics: c.Topics}
+	changed := oncelog.MeterRevision{Topics: c.Topics, Where: c.Where, After: 7}
+	m := oncelog.Meter{Name: name, Topics: c.Topics, Where: c.Where}
+	return oncelog.MeterStatus{Meter: m, Protected: true, Revisions: []oncelog.MeterRevision{original, changed}}, nil
+}
+
 func (fixedMeters) RemoveMeter(context.Context, string) error { return nil }
 
 func TestWhoMayUseAMeter(t *testing.T) {
@@ -108,10 +115,12 @@ func TestWhoMayUseAMeter(t *testing.T) {
 		}
 		isAdmin := strings.Contains(settings, "admin")
 		check(isAdmin, http.MethodPut, "/meters/new", `{"topics":["usage"]}`)
+		check(isAdmin, http.MethodPatch, "/meters/one", `{"topics":["usage"],"where":["customer!=acme"]}`)
 		check(isAdmin, http.MethodDelete, "/meters/one/totals?where=customer=acme", "")
 		check(isAdmin, http.MethodDelete, "/meters/one", "")
 	}
-	for _, change := range []string{"meter created", "rows of a meter forgotten", "meter removed"} {
+	for _, change := range []string{"meter created", "meter changed", "rows of a meter forgotten", "meter removed"} {
 		require.Equal(t, 1, strings.Count(lines.String(), change), "the change is audited")
 	}
+	require.NotContains(t, lines.String(), "!=acme", "a condition may name a customer")
 }

@@ -210,6 +210,7 @@ func TestNothingWaitsForAClosedNode(t *testing.T) {
 		"Stats":              errorOf(n.Stats(ctx, oncelog.Linearizable)),
 		"Aggregate":          errorOf(n.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)),
 		"Meters":             errorOf(n.Meters(ctx, oncelog.Linearizable)),
+		"ChangeMeter":        errorOf(n.ChangeMeter(ctx, "m", oncelog.MeterChange{})),
 		"RemoveMeter":        n.RemoveMeter(ctx, "m"),
 		"Schemas":            errorOf(n.Schemas(ctx)),
 		"Erasures":           errorOf(n.Erasures(ctx)),

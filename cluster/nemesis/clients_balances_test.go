@@ -34,7 +34,7 @@ type wallets struct {
 	acknowledged atomic.Uint64
 	// rebuiltReads counts the reads of balances that were built during the faults.
 	rebuiltReads int
-	// isRevised means that a change of the balance was acknowledged. earlyChanges counts those that got not_ready.
+	// isRevised means that a change of the balance was acknowledged. earlyChanges counts the changes that got not_ready.
 	isRevised    atomic.Bool
 	earlyChanges int
 

@@ -14,10 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
-	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
 // The last release's program stands for a service with its Go client, and for an operator who hasn't upgraded.
@@ -26,13 +24,6 @@ func TestOnlyAChangeOfAMeterPreventsGoingBack(t *testing.T) {
 	this, earlier, place, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, earlier, t.TempDir(), place, 3)
 	first, last := c.Nodes()[0], c.Nodes()[2]
-	replace := func(program string, nodes ...*cluster.Node) {
-		for _, n := range nodes {
-			require.NoError(t, n.Stop(ctx))
-			rig.Spec(n).Binary = program
-		}
-		require.NoError(t, c.Start(ctx))
-	}
 	runEarlier := func(line string) (string, error) {
 		said, err := exec.CommandContext(ctx, earlier, append(strings.Fields(line), "--targets", first.URL())...).CombinedOutput()
 		return string(said), err
@@ -69,19 +60,19 @@ func TestOnlyAChangeOfAMeterPreventsGoingBack(t *testing.T) {
 	require.ErrorContains(t, revise(ctx), "can't change or protect a meter: upgrade it")
 	require.ErrorIs(t, createWithAliases(ctx, "other"), errors.ErrUnsupported)
 
-	replace(this, c.Nodes()[:2]...)
+	restartWith(t, c, this, c.Nodes()[:2]...)
 	require.Contains(t, awaitNotReady(t, c, revise).Detail, last.Name())
 	require.Contains(t, awaitNotReady(t, c, func(ctx context.Context) error { return createWithAliases(ctx, "other") }).Detail, last.Name())
 
-	replace(this, last)
+	restartWith(t, c, this, last)
 	mustRun(create)
 	require.NoError(t, change(ctx, oncelog.MeterChange{Topics: []string{"usage"}, Where: []string{}, Protected: new(false)}))
 	require.ErrorIs(t, change(ctx, oncelog.MeterChange{Topics: []string{"batch"}, Protected: new(true)}), oncelog.ErrInvalid)
 	require.ErrorIs(t, createWithAliases(ctx, "wallet"), oncelog.ErrFixed)
-	replace(earlier, c.Nodes()...)
+	restartWith(t, c, earlier, c.Nodes()...)
 	requireRestoredBy(earlier) // it replays each entry, so none has the new kind
 
-	replace(this, c.Nodes()...)
+	restartWith(t, c, this, c.Nodes()...)
 	require.NoError(t, c.Await(ctx, "the change", revise))
 	mustRun(create)
 	mustRun(`publish --topic batch {"customer":"acme","cost":2}`)

@@ -13,10 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
-	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
 // Both versions agree on the notices of the old rules, in one cluster and after a restore. Only the new rules prevent going back.
@@ -25,13 +23,6 @@ func TestOnlyTheNewRulesOfNoticesPreventGoingBack(t *testing.T) {
 	this, earlier, place, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, earlier, t.TempDir(), place, 3)
 	first, last := c.Nodes()[0], c.Nodes()[2]
-	replace := func(program string, nodes ...*cluster.Node) {
-		for _, n := range nodes {
-			require.NoError(t, n.Stop(ctx))
-			rig.Spec(n).Binary = program
-		}
-		require.NoError(t, c.Start(ctx))
-	}
 	run := func(args ...string) string {
 		said, err := exec.CommandContext(ctx, this, append(args, "--targets", first.URL())...).CombinedOutput()
 		require.NoError(t, err, "%s", said)
@@ -68,19 +59,19 @@ func TestOnlyTheNewRulesOfNoticesPreventGoingBack(t *testing.T) {
 	require.ErrorIs(t, askForNewRules(ctx), errors.ErrUnsupported)
 	requireNotices(1, this, earlier)
 
-	replace(this, c.Nodes()[:2]...)
+	restartWith(t, c, this, c.Nodes()[:2]...)
 	require.Contains(t, awaitNotReady(t, c, askForNewRules).Detail, last.Name())
 	require.Contains(t, thresholds("--notices", "billing", "--balance", "6"), hint)
 	requireNotices(2, this, earlier)
 
-	replace(this, last)
+	restartWith(t, c, this, last)
 	require.Contains(t, thresholds("--notices", "billing", "--balance", "6"), hint)
 	require.Contains(t, run("meter"), hint)
 	requireNotices(3)
-	replace(earlier, last)
+	restartWith(t, c, earlier, last)
 	requireNotices(4, this, earlier)
 
-	replace(this, last)
+	restartWith(t, c, this, last)
 	require.NotContains(t, thresholds("--new-rules"), hint)
 	requireNotices(4, this)
 	require.NoError(t, c.Stop(ctx))

@@ -53,7 +53,7 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	return ask(ctx, c, r, wire.DecodeMeterStatus)
 }
 
-// ChangeMeter changes what a meter reads from now on, or its protection. Its rows, holds, thresholds and statements stay.
+// ChangeMeter changes how a meter reads new events, or its protection. Its rows, holds, thresholds and statements stay.
 // The first change in a cluster prevents a downgrade to 0.9.0.
 //
 // The error is an [oncelog.ErrInvalid] if the meter can't be changed like this, and an [oncelog.ErrNotReady] until the

@@ -66,6 +66,7 @@
 //	ms                                          applied state: position, counters, digest chain
 //	mt topic id u32                             the topic's counters and name
 //	mu meter u32                                when the events happened that a meter lacks, see meters_unseen.go
+//	mv meter u32                                a meter's later revisions and its protection, see package meter
 //	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
 //	mx name                                     metadata of the state machine
 //	mz                                          which refused events the erasures cover, see refusals.go

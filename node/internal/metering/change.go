@@ -13,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// ChangeMeter changes what a meter reads from now on, or its protection.
+// ChangeMeter changes how a meter reads new events, or its protection.
 func (s *Service) ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (status oncelog.MeterStatus, err error) {
 	m, err := s.meter(ctx, name, oncelog.Linearizable)
 	if err != nil {

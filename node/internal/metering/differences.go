@@ -27,7 +27,7 @@ func (s *Service) explainFixed(ctx context.Context, wanted *oncelog.Meter) error
 	return fmt.Errorf("%w: the meter %s has another definition%s; %s", oncelog.ErrFixed, wanted.Name, what, remedy)
 }
 
-// remedyForFixed says how to get the wanted meter in place of the existing one.
+// remedyForFixed explains how to get the wanted meter in place of the existing one.
 func (s *Service) remedyForFixed(existing *meter.State, wanted *oncelog.Meter) string {
 	remedy := "choose a new name"
 	if !existing.Protected {

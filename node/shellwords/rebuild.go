@@ -18,7 +18,7 @@ func RebuildBalance(m *oncelog.MeterStatus, name string) string {
 	}
 	words = append(words, "--sum", m.Sum)
 	for _, alias := range m.Aliases {
-		words = append(words, "--alias", alias)
+		words = append(words, "--alias", listItem(alias))
 	}
 	for _, field := range m.By {
 		words = append(words, "--by", listItem(field))

@@ -104,9 +104,9 @@ func (m *Meter) checkRevision(topics oncelog.TopicPatterns) error {
 	}
 	switch {
 	case m.IsBalance() && topics.Match(m.Grants):
-		return Invalid("topics", "", fmt.Sprintf("select %q, so each grant would also be usage; name the topics without it", m.Grants))
+		return Invalid("topics", "", fmt.Sprintf("must not select %q, or each grant would also be usage; name the topics without it", m.Grants))
 	case m.Thresholds != nil && topics.Match(m.Thresholds.Topic):
-		return Invalid("topics", "", fmt.Sprintf("select %q, so the meter would count its own notices; "+
+		return Invalid("topics", "", fmt.Sprintf("must not select %q, or the meter would count its own notices; "+
 			"name the topics without it, or give the notices another topic first", m.Thresholds.Topic))
 	case len(m.revisions) >= oncelog.MaxMeterRevisions:
 		detail := fmt.Sprintf("has %d revisions, which is the most; create a new meter instead", len(m.revisions))

@@ -117,6 +117,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"meter history", "funds --where customer=acme " + target},
 		{"meter statement", "funds " + target},
 		{"meter thresholds", "funds --notices billing --balance 2 " + target},
+		{"meter change", "funds --protect " + target},
 	} {
 		requireJSON(t, good(t, "", strings.Fields(tc[0]+" --output json "+tc[1])...), tc[0])
 		checked = append(checked, tc[0])

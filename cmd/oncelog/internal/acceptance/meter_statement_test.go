@@ -134,7 +134,7 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	said(`publish -t usage {"customer":"acme","usd":5}`)
 	require.NotContains(t, said("retention set other --max-age 1s --dry-run"), "history")
 	for _, rule := range []string{"--dry-run", "gr* --dry-run", "usage"} {
-		require.Regexp(t, "wallet.*partial history", said("retention set --max-age 1s "+rule))
+		require.Regexp(t, "(?s)wallet.*partial history.*meter change wallet --protect", said("retention set --max-age 1s "+rule))
 	}
 	// The log records its own time once a minute, so --max-events takes effect sooner than --max-age.
 	good(t, "", "publish", "-t", "usage", `{"customer":"acme","usd":7}`, "--targets="+address)

@@ -22,7 +22,7 @@ const OldRules = "the rules of version 0.9.0, which can repeat or miss a notice.
 	"Once all nodes are upgraded, this switches to the new rules, and prevents a downgrade:"
 
 // NewRulesCommand returns the command that gives a balance's thresholds the new rules.
-func NewRulesCommand(meter string) string { return thresholdsCommand(meter, "--new-rules") }
+func NewRulesCommand(meter string) string { return MeterCommand("thresholds", meter, "--new-rules") }
 
 // ThresholdsCommand returns the command that gives a meter thresholds.
 func ThresholdsCommand(meter string, t oncelog.Thresholds) string {
@@ -38,11 +38,12 @@ func ThresholdsCommand(meter string, t oncelog.Thresholds) string {
 	if t.Of != "" {
 		add("--of", t.Of)
 	}
-	return thresholdsCommand(meter, flags...)
+	return MeterCommand("thresholds", meter, flags...)
 }
 
-func thresholdsCommand(meter string, flags ...string) string {
-	command := []string{"oncelog", "meter", "thresholds"}
+// MeterCommand returns a subcommand of "oncelog meter" for people to copy, even if the meter's name looks like a flag.
+func MeterCommand(subcommand, meter string, flags ...string) string {
+	command := []string{"oncelog", "meter", subcommand}
 	if strings.HasPrefix(meter, "-") {
 		return shellwords.Join(slices.Concat(command, flags, []string{"--", meter}))
 	}

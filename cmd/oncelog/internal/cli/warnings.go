@@ -62,6 +62,8 @@ func WarningText(w oncelog.Warning) string {
 	case "":
 	case "topic", "topics": // these may have been arguments
 		w.Parameter = "topic"
+	case "aliases":
+		w.Parameter = "--alias"
 	default:
 		w.Parameter = "--" + strings.ReplaceAll(w.Parameter, "_", "-")
 	}

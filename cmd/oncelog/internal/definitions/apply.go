@@ -73,6 +73,8 @@ func (s Step) send(ctx context.Context, c *console.Console, log *client.Client) 
 			return log.RemoveThresholds(ctx, s.Name)
 		}
 		_, err = log.SetThresholds(ctx, s.Name, value)
+	case oncelog.MeterChange:
+		_, err = log.ChangeMeter(ctx, s.Name, value)
 	case newKeep:
 		_, err = log.SetMeterKeep(ctx, s.Name, string(value))
 	case oncelog.RetentionRule:

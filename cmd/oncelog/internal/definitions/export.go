@@ -29,7 +29,8 @@ func (s *state) text() string {
 		tables = append(tables, header(kindSchema, schema.Topic)+"\njson = "+schemaText(schema.Document)+"\n")
 	}
 	for _, m := range s.meters {
-		tables = append(tables, tableText(meterKeys(s.exported(m.Meter)), kindMeter, m.Name))
+		keys := append(meterKeys(s.exported(m.Meter)), protectionKeys(&m.Protected)...)
+		tables = append(tables, tableText(keys, kindMeter, m.Name))
 		if !m.Thresholds.IsZero() {
 			tables = append(tables, tableText(thresholdKeys(&m.Thresholds), kindMeter, m.Name, thresholdsKey))
 		}

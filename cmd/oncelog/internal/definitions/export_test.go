@@ -45,7 +45,7 @@ func definitionsOf(t *testing.T, log *client.Client) []any {
 	require.NotZero(t, len(s.schemas)*len(s.meters)*len(s.consumers)*len(s.rules))
 	all := []any{s.schemas, s.rules}
 	for _, m := range s.meters {
-		all = append(all, m.Meter, m.Thresholds)
+		all = append(all, m.Meter, m.Thresholds, m.Protected)
 	}
 	for _, c := range s.consumers {
 		all = append(all, c.Name, c.ConsumerSettings)
@@ -115,6 +115,9 @@ func (d dice) define(t *testing.T, log *client.Client) {
 		}
 		try(log.AwaitMeter(ctx, m.Name, nil))
 		try(log.SetThresholds(ctx, m.Name, thresholds))
+		change := oncelog.MeterChange{Protected: pick(d, nil, new(true)), Where: d.several(0, 1, d.condition)}
+		change.Aliases = d.several(0, 2, func() string { return m.Sum + "=" + d.field() })
+		try(log.ChangeMeter(ctx, m.Name, change))
 	}
 }
 

@@ -42,6 +42,7 @@ func meterKeys(m *oncelog.Meter) []key {
 		{"max", &m.Also.Max},
 		{"avg", &m.Also.Avg},
 		{"last", &m.Also.Last},
+		{"alias", &m.Aliases},
 		{"by", &m.By},
 		{"window", &m.Window},
 		{"zone", &m.Zone},

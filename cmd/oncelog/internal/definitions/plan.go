@@ -24,7 +24,7 @@ const (
 	Change Action = "change"
 	// Wait is for an existing meter that is still counting.
 	Wait Action = "wait"
-	// Leave is for an object, a keep, thresholds or a consumer's setting that the file doesn't list.
+	// Leave is for an object, or a setting of a meter or a consumer, that the file doesn't list.
 	Leave Action = "leave"
 )
 
@@ -84,6 +84,7 @@ func compare(f *File, s *state) *Plan {
 	}
 	p.planThresholds()
 	for _, m := range f.meters {
+		p.planChange(m)
 		p.planKeep(m)
 	}
 	for _, r := range mostSpecificFirst(f.rules) {

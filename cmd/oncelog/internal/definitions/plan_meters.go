@@ -34,13 +34,13 @@ func (p *Plan) planMeter(m listed[oncelog.Meter]) {
 		p.planNewMeter(m)
 		return
 	}
-	switch changed := differences(meterKeys, definitionOf(has.Meter), definitionOf(m.want)); {
+	switch changed := differences(meterKeys, fixedPartOf(has.Meter), fixedPartOf(m.want)); {
 	case len(changed) > 0:
 		remedy := "add a second meter with a new name"
 		if removed := p.state.removed[m.name]; removed > 0 {
 			remedy += ", which would lack " + english.Count(removed, "event") + " that retention has removed"
 		}
-		p.refuse(m.table, changed[0].key, "a meter's definition can't change (%s); %s", describe(changed), remedy)
+		p.refuse(m.table, changed[0].key, "a meter's %s can't change (%s); %s", changed[0].key, describe(changed), remedy)
 	case has.Failure != "":
 		p.refuse(m.table, "", "%s", has.Failure)
 	case !has.Ready:
@@ -48,7 +48,13 @@ func (p *Plan) planMeter(m listed[oncelog.Meter]) {
 	}
 }
 
-// definitionOf returns the part of a valid meter that never changes, in one spelling.
+// fixedPartOf returns the part of a valid meter that never changes.
+func fixedPartOf(m oncelog.Meter) oncelog.Meter {
+	m.Topics, m.Where, m.Aliases = nil, nil, nil
+	return definitionOf(m)
+}
+
+// definitionOf returns a valid meter without its keep and position, in one spelling. The order of its aliases matters.
 func definitionOf(m oncelog.Meter) oncelog.Meter {
 	m.Topics = asSet(m.Topics)
 	m.Where = asSet(query.Canonical(m.Where))
@@ -63,6 +69,9 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
 	p.doubtKeep(m)
+	if len(m.want.Aliases) > 0 {
+		p.needChanges(m.table, "alias")
+	}
 	if m.want.IsBalance() {
 		p.checkNewBalance(m)
 	}
@@ -88,26 +97,40 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.add(m.table, step)
 }
 
-// tryMeters warns of the fields of new meters that no recent event has, because a definition can't be corrected later.
+// tryMeters warns of the fields of new and changed meters that no recent event has, because wrong totals can't be corrected later.
 func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
 	for _, m := range p.file.meters {
-		if p.state.meter(m.name) != nil {
-			continue
-		}
-		for _, w := range preview.Meter(ctx, log, &m.want, p.state.stats.Unique) {
+		for _, w := range p.tryMeter(ctx, log, m.want) {
 			p.warn(m.table, w.Parameter, "%s", w)
 		}
 	}
 }
 
-// plannedMeters returns the meters that exist after the steps so far.
+func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) []oncelog.Warning {
+	has := p.state.meter(want.Name)
+	if has == nil {
+		return preview.Meter(ctx, log, &want, p.state.stats.Unique)
+	}
+	want = revised(has.Meter, want)
+	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {
+		return nil
+	}
+	return preview.Change(ctx, log, &has.Meter, &want, p.state.stats.Unique)
+}
+
+// plannedMeters returns the meters that exist after the steps so far, with the topics that they have then.
 func (p *Plan) plannedMeters() (all []oncelog.Meter) {
 	for _, m := range p.state.meters {
 		all = append(all, m.Meter)
 	}
 	for _, s := range p.Steps {
-		if m, ok := s.sets.(oncelog.Meter); ok {
-			all = append(all, m)
+		switch value := s.sets.(type) {
+		case oncelog.Meter:
+			all = append(all, value)
+		case oncelog.MeterChange:
+			if value.Topics != nil {
+				find(all, func(m oncelog.Meter) bool { return m.Name == s.Name }).Topics = value.Topics
+			}
 		}
 	}
 	return all
@@ -130,13 +153,14 @@ func (p *Plan) planKeep(m listed[oncelog.Meter]) {
 	p.add(m.table, step)
 }
 
-// listOmitted lists the keeps and the thresholds that only the cluster has for the file's meters.
+// listOmitted lists the settings that only the cluster has for the file's meters.
 func (p *Plan) listOmitted() {
 	for _, m := range p.file.meters {
 		has := p.state.meter(m.name)
 		if has == nil {
 			continue
 		}
+		p.listOmittedRevision(m, has)
 		if has.Keep != "" && m.want.Keep == "" {
 			p.add(m.table, Step{Action: Leave, Detail: "its keep of " + has.Keep + " isn't in the file"})
 		}

@@ -92,8 +92,12 @@ func (p *Plan) warnOfMeters(r listed[oncelog.RetentionRule]) {
 	var counting []string
 	for _, m := range p.plannedMeters() {
 		if m.IsBalance() && preview.Reaches(r.want, ruleOf, m.AllTopics()) {
+			advice := "; prevent its removal with protect = true"
+			if p.willBeProtected(m.Name) {
+				advice = ""
+			}
 			p.warn(r.table, "", "once it removes events of the balance %s, that balance can't be rebuilt, "+
-				"and its histories are partial", m.Name)
+				"and its histories are partial%s", m.Name, advice)
 		}
 		if preview.Reaches(r.want, ruleOf, m.Topics) {
 			counting = append(counting, m.Name)

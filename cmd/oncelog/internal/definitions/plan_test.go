@@ -32,7 +32,7 @@ func stateOf(f *File) *state {
 		s.schemas = append(s.schemas, l.want)
 	}
 	for _, l := range f.meters {
-		s.meters = append(s.meters, oncelog.MeterStatus{Meter: l.want, Ready: true})
+		s.meters = append(s.meters, oncelog.MeterStatus{Meter: l.want, Ready: true, Protected: l.values[protectKey] == true})
 	}
 	for _, l := range f.thresholds {
 		s.meter(l.name).Thresholds = l.want
@@ -64,6 +64,8 @@ func TestPlans(t *testing.T) {
 		meter    = "[meter.m] | topic = 'a' | window = 'minute' | "
 		kept     = meter + "keep = '2h' | "
 		balance  = " | topic = 'a' | sum = 'n' | grants = 'g' | "
+		summing  = "[meter.m] | topic = 'a' | sum = 'n' | "
+		revised  = summing + "where = 'a=1' | alias = ['n=x', 'n=y'] | "
 		consumer = "[consumer.c] | "
 		rule     = "[retention.'a*'] | max-age = '2d' | "
 	)
@@ -77,6 +79,12 @@ func TestPlans(t *testing.T) {
 	asDefiner := func(s *state) { s.rights = []access.Right{access.Define} }
 	paused := func(s *state) { s.rules[0].Resting = true }
 	trimmed := func(s *state) { s.removed = map[string]uint64{"m": 7} }
+	upgrading := func(s *state) {
+		s.nodes = []oncelog.Member{
+			{Name: "n1", Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: meterChangeKind}},
+			{Name: "n2", Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: newRulesKind}},
+		}
+	}
 	lostUsage := func(s *state) {
 		s.stats.Topics = []oncelog.TopicStats{{Topic: "a", Count: 2, Retained: 1}, {Topic: "g"}}
 	}
@@ -98,6 +106,27 @@ func TestPlans(t *testing.T) {
 		"fixed meter":     {kept + "sum = 'a'", kept + "sum = 'b'", `f:5: .*\(sum a to b\); add a second meter .* lack 7 events`, trimmed},
 		"counting meter":  {kept, kept, "wait m", func(s *state) { s.meters[0].Ready = false }},
 		"too many meters": {"", kept, "f:1: .* can have 16", func(s *state) { s.meters = make([]oncelog.MeterStatus, 16) }},
+
+		"added topic":         {"meter.m.topic = 'a'", "meter.m.topic = ['b', 'a']", `LOSS m topic \["a"\] to \["a", "b"\]$`, nil},
+		"wider prefix":        {"meter.m.topic = ['ab', 'ac*']", "meter.m.topic = 'a*'", "LOSS m topic", nil},
+		"dropped topic":       {"meter.m.topic = ['a*', 'b']", "meter.m.topic = ['a', 'b']", `f:1: .* only be added, so keep a\* in`, nil},
+		"counted notices":     {watched("a"), "meter.a.topic = '*'", `f:1: .* notices in the topic "g"`, nil},
+		"freed notices":       {watched("a"), "meter.a = {topic = '*', thresholds.off = true}", "change a off; LOSS a topic", nil},
+		"same revision":       {revised + "protect = true", revised + "protect = true", "$", asDefiner},
+		"omitted revision":    {revised + "protect = true", summing, `leave m where .* isn't in the file; leave m alias .*; leave m its protection`, nil},
+		"cleared lists":       {revised, summing + "where = [] | alias = []", `LOSS m where \["a=1"\] to none, alias .* to none$`, nil},
+		"order of aliases":    {revised, summing + "alias = ['n=y', 'n=x']", "LOSS m alias", nil},
+		"doubtful condition":  {summing, summing + `where = "a='x'"`, "f:4: meter m: where", nil},
+		"revision as definer": {summing, summing + "where = 'a=1'", "f:4: .* admin", asDefiner},
+		"last revision":       {summing, revised, "f:1: .* 100 revisions", func(s *state) { s.meters[0].Revisions = make([]oncelog.MeterRevision, 100) }},
+		"first aliases":       {"", revised + "protect = false", "create m$", asDefiner},
+		"aliases in upgrade":  {"", revised, "f:5: .* upgrade n2 first", upgrading},
+		"change in upgrade":   {summing, summing + "protect = true", "f:4: .* upgrade n2 first", upgrading},
+		"protection":          {summing, summing + "protect = true", "change m protect$", nil},
+		"new protected meter": {"", summing + "protect = true | " + rule, `create m; change m protect; LOSS a\*`, nil},
+		"protects as definer": {"", summing + "protect = true", "f:4: .* admin", asDefiner},
+		"ended protection":    {summing + "protect = true", summing + "protect = false", "LOSS m no longer protect$", nil},
+		"unlisted, protected": {summing + "protect = true", "", "leave m not in the file$", nil},
 
 		"shared grants":     {"", "[meter.m]" + balance + "after = 0 | [meter.n]" + balance, "create n; create m", nil},
 		"taken grants":      {"", "[meter.m]" + balance + "[meter.n]" + balance, "f:8: .* add after = 0", nil},
@@ -152,6 +181,18 @@ func TestPlans(t *testing.T) {
 	}
 	require.Equal(t, raftfsm.MaxRules, maxRules)
 	require.EqualValues(t, raftfsm.KindNoticeRules, newRulesKind)
+	require.EqualValues(t, raftfsm.KindChanges, meterChangeKind)
+}
+
+func TestAPlanWarnsOfWhatAChangedBalanceRisks(t *testing.T) {
+	t.Parallel()
+	const balance = "[meter.m] | sum = 'n' | grants = 'g' | "
+	const rule = " | [retention.b] | max-age = '2d'"
+	s := stateOf(fileOf(t, balance+"topic = 'a'"))
+	warnings := func(text string) string { return compare(fileOf(t, balance+text), s).Warnings.Error() }
+	require.Empty(t, warnings("topic = 'a'"+rule))
+	require.Regexp(t, "(?s)needs b too.*create credit.*can't be rebuilt.*protect = true$", warnings("topic = ['a', 'b']"+rule))
+	require.Regexp(t, "histories are partial$", warnings("topic = ['a', 'b'] | protect = true"+rule))
 }
 
 func TestAPlanDoubtsMinutesWhereMonthsAreLikely(t *testing.T) {

@@ -164,7 +164,8 @@ func (t table) fill(keys []key) (problems Problems) {
 
 // keyNames translates the API's names of fields.
 var keyNames = strings.NewReplacer(
-	"/topics", "/topic", "/also/sum", "/also-sum", "/also/", "/", "lease_seconds", "lease", "max_attempts", "attempts",
+	"/topics", "/topic", "/aliases", "/alias", "/also/sum", "/also-sum", "/also/", "/",
+	"lease_seconds", "lease", "max_attempts", "attempts",
 	"max_age_seconds", "max-age", "max_events", "max-events", "max_bytes", "max-bytes", "keep_keys_seconds", "keep-keys",
 	"a whole number of at least 60", "at least 1m", "1 to 3600", "1s to 1h")
 
@@ -174,6 +175,9 @@ func (t table) blame(err error) (problems Problems) {
 		return nil
 	}
 	if bad, ok := errors.AsType[*query.Error](err); ok {
+		if bad.Parameter == "aliases" {
+			bad.Parameter = "alias"
+		}
 		return Problems{t.problem(bad.Parameter, "%v", bad)}
 	}
 	invalid, ok := errors.AsType[*oncelog.ValidationError](err)
@@ -221,7 +225,7 @@ func (f *File) addSchema(t table) Problems {
 func (f *File) addMeter(t table) Problems {
 	m := oncelog.Meter{Name: t.name}
 	var thresholds map[string]any
-	if problems := t.fill(append(meterKeys(&m), key{thresholdsKey, &thresholds})); problems != nil {
+	if problems := t.fill(append(meterKeys(&m), key{protectKey, new(bool)}, key{thresholdsKey, &thresholds})); problems != nil {
 		return problems
 	}
 	if thresholds != nil && len(t.values) == 1 {
@@ -254,9 +258,13 @@ func checkMeter(m oncelog.Meter, isNew bool) error {
 		return err
 	}
 	if doubts := query.MeterDoubts(&m); isNew && len(doubts) > 0 {
-		return &query.Error{Parameter: doubts[0].Parameter, Value: doubts[0].Value, Detail: doubts[0].Detail}
+		return asError(doubts[0])
 	}
 	return nil
+}
+
+func asError(doubt oncelog.Warning) error {
+	return &query.Error{Parameter: doubt.Parameter, Value: doubt.Value, Detail: doubt.Detail}
 }
 
 func (f *File) addConsumer(t table) Problems {

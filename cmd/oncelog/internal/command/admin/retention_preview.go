@@ -52,9 +52,14 @@ func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.
 	}
 	ruleOf := finderWith(rules, rule)
 	for _, m := range meters {
-		if m.IsBalance() && preview.Reaches(rule, ruleOf, append(slices.Clone(m.Topics), m.Grants)) {
-			c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
-				"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
+		if !m.IsBalance() || !preview.Reaches(rule, ruleOf, m.AllTopics()) {
+			continue
+		}
+		c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
+			"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
+		if !m.Protected {
+			c.Say("this protects it against removal, and prevents a downgrade to 0.9.0:")
+			c.Say("  %s", cli.MeterCommand("change", m.Name, "--protect"))
 		}
 	}
 }

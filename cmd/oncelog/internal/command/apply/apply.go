@@ -34,8 +34,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 
 The file has the tables [schema.TOPIC], [meter.NAME], [meter.NAME.thresholds],
 [consumer.NAME] and [retention.TOPIC]. A schema has the key file or json. The
-other keys are the flags of "meter create", "meter thresholds", "consume" and
-"retention set". To start from what a cluster has, run "oncelog definitions".
+other keys are the flags of "meter create", "meter change", "meter thresholds",
+"consume" and "retention set". "oncelog definitions" prints what a cluster has.
 
 The command checks the whole file first, and only sends the differences, so you
 can interrupt and repeat it. It never asks, and leaves alone what the file

@@ -134,7 +134,7 @@ func (h *history) read(ctx context.Context, log *client.Client, hasToken bool) {
 	schemas, errSchemas := log.Schemas(ctx)
 	all := []any{schemas}
 	for i := range meters {
-		all = append(all, meters[i].Meter)
+		all = append(all, meters[i].Meter, meters[i].Protected, meters[i].Revisions)
 	}
 	if text, err := json.Marshal(all); errors.Join(errMeters, errSchemas, err) == nil {
 		h.definitions = string(text)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,7 +56,7 @@ the start of the node that responds.`,
 		return showMeters(c, q.Output, all)
 	})
 	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
-		newKeep(c), newThresholds(c), newForget(c), newRemove(c))
+		newChange(c), newKeep(c), newThresholds(c), newForget(c), newRemove(c))
 	cmd.SetFlagErrorFunc(explainPercentileFlag)
 	return cmd
 }
@@ -87,7 +88,11 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		if m.Rows != nil {
 			rows = console.Number(*m.Rows)
 		}
-		t.AppendRow([]any{m.Name, meterState(m), rows, refusalsText(m), counts})
+		state := meterState(m)
+		if m.Protected {
+			state += ", protected"
+		}
+		t.AppendRow([]any{m.Name, state, rows, refusalsText(m), counts})
 	}
 	t.Render()
 	for i := range all {
@@ -96,6 +101,7 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 			c.Say("%s", c.Wrap(all[i].Name+" stores "+thresholdsText(all[i].Thresholds)))
 		}
 		sayOldRules(c, &all[i])
+		sayLastChange(c, &all[i], 0)
 		sayWhatABalanceLacks(c, &all[i])
 		sayMeterWarning(c, &all[i])
 		if all[i].RowsOutdated {
@@ -131,6 +137,9 @@ func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
 		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
 			"Once all nodes are upgraded, this builds a balance to replace it:"))
 		c.Say("  %s", shellwords.RebuildBalance(m, m.Name+"2"))
+		if m.Revisions != nil {
+			c.Say("%s", c.Wrap("the amounts can differ, because that reads all events with the last revision"))
+		}
 		sayHowToSetThresholds(c, m.Name+"2", m.Thresholds)
 	}
 }
@@ -195,6 +204,9 @@ func definitionText(m *oncelog.Meter) string {
 	if len(m.Where) > 0 {
 		text += " where " + strings.Join(m.Where, ", ")
 	}
+	if len(m.Aliases) > 0 {
+		text += ", alias " + strings.Join(m.Aliases, ", ")
+	}
 	return text
 }
 
@@ -235,9 +247,10 @@ func newCreate(c *console.Console) *cobra.Command {
 Publishing continues in the meantime. If you stop waiting, the cluster continues
 to count.
 
-A meter's definition never changes. Creating the same meter again does nothing.
-Try the definition with "oncelog aggregate" first. There, list the fields of
---also-sum in --sum, and leave out --keep and --grants.
+Creating the same meter again does nothing, even after "oncelog meter change".
+Its functions, groups and windows can't change, so try them with
+"oncelog aggregate" first. There, list the fields of --also-sum in --sum, and
+leave out --alias, --keep and --grants.
 
 Limits, holds and --top use the one field of --sum. For up to 8 more columns in
 the same rows, add --also-sum, --min, --max, --avg and --last.
@@ -272,9 +285,7 @@ removed balance back, or replaces one without a pause. Use the position that
 		if err := checkDefinition(&m); err != nil {
 			return err
 		}
-		for _, warning := range append(sum.warnings(), keepWarnings(&m)...) {
-			c.Say("%s", c.Wrap("warning: "+warning))
-		}
+		sayEachWarning(c, slices.Concat(sum.warnings(), keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases)))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
@@ -288,6 +299,7 @@ removed balance back, or replaces one without a pause. Use the position that
 	flagtype.ListVar(flags, &m.Also.Max, "max", "keep the greatest number in these `fields`")
 	flagtype.ListVar(flags, &m.Also.Avg, "avg", "keep the mean of these `fields`")
 	flagtype.ListVar(flags, &m.Also.Last, "last", "keep the latest number in these `fields`, by timestamp")
+	flagtype.ListVar(flags, &m.Aliases, "alias", aliasHelp)
 	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
 	flags.StringVar(&m.Window, "window", "",
 		"one total for each minute, hour, day, week, month, year, or duration such as 6h (default: one for all time)")
@@ -304,6 +316,9 @@ func checkDefinition(m *oncelog.Meter) error {
 	if len(m.Topics) == 0 {
 		return cli.Usagef("give the topics to count with --topic, or --topic '*' for all")
 	}
+	if err := withChangeFlags((&oncelog.MeterChange{Aliases: m.Aliases}).Validate()); err != nil {
+		return err
+	}
 	if err := m.Validate(); err != nil {
 		return cli.Usagef("%w", err)
 	}
@@ -311,7 +326,11 @@ func checkDefinition(m *oncelog.Meter) error {
 	if err != nil {
 		return cli.FlagFault(err)
 	}
-	if _, err := query.NewMeterPlan(m, zone); err != nil {
+	_, err = query.NewMeterPlan(m, zone)
+	if bad, ok := errors.AsType[*query.Error](err); ok && bad.Parameter == "aliases" {
+		bad.Parameter = "alias"
+	}
+	if err != nil {
 		return cli.FlagFault(err)
 	}
 	if doubts := query.MeterDoubts(m); len(doubts) > 0 {
@@ -379,9 +398,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
 	})
 	sayWhatABalanceLacks(c, &status)
-	w := cli.Warner{Console: c}
-	for _, warning := range preview.Meter(ctx, log, &status.Meter, status.Earlier) {
-		w.Warn(warning)
-	}
+	sayLastChange(c, &status, 0)
+	sayWarnings(c, preview.Meter(ctx, log, &status.Meter, status.Earlier))
 	return nil
 }

@@ -23,19 +23,23 @@ func newRemove(c *console.Console) *cobra.Command {
 		Short: "Remove a meter with all its totals",
 		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
 rejected. On a terminal, the command asks first. Without a terminal, it doesn't
-ask or need --yes.
+ask or need --yes. To prevent a removal, use "oncelog meter change --protect".
 
 A new meter can only count the events that are still stored. For a balance, this
 prints the command that builds it again. If retention has removed any of its
-usage or grants, only a backup can bring it back.`,
+usage or grants, or if it was changed, only a backup can bring it back.`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m, err := log.Meter(ctx, name, oncelog.Linearizable)
 		if err != nil {
 			return err
 		}
-		isLost := m.IsBalance() && m.Ready && lacksEvents(ctx, log, &m)
+		if m.Protected { // The node would refuse too, but only after the question.
+			return fmt.Errorf("the meter %s is protected; to remove it, first run: %s",
+				name, cli.MeterCommand("change", name, "--protect=false"))
+		}
+		loss := whyNoRebuild(ctx, log, &m)
 		if _, canAsk := c.Keyboard(ctx); canAsk {
-			if err := asking.Confirm(ctx, c, removalWarning(&m.Meter, isLost)); err != nil {
+			if err := asking.Confirm(ctx, c, removalWarning(&m.Meter, loss)); err != nil {
 				return err
 			}
 		}
@@ -43,8 +47,8 @@ usage or grants, only a backup can bring it back.`,
 			return err
 		}
 		cli.ShowRemoved(c, q.Output, map[string]any{"name": name}, "the meter %s is removed", name)
-		if isLost {
-			c.Say("%s", c.Wrap("all its balances and statements are gone. "+onlyInBackups))
+		if loss != "" {
+			c.Say("%s", c.Wrap("all its balances and statements are gone. "+loss))
 		} else if m.IsBalance() && m.Failure == "" {
 			c.Say("all its balances are gone; while its events are stored, this builds them again:")
 			c.Say("  %s", shellwords.RebuildBalance(&m, name))
@@ -56,8 +60,19 @@ usage or grants, only a backup can bring it back.`,
 	return cmd
 }
 
-const onlyInBackups = "They can't be rebuilt, because retention has removed some of their events. " +
-	"Only a backup can bring them back."
+// whyNoRebuild explains why a meter's balances can't be built again, or returns "".
+func whyNoRebuild(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) string {
+	const format = "They can't be rebuilt, because %s. Only a backup can bring them back."
+	switch {
+	case !m.IsBalance() || !m.Ready:
+		return ""
+	case m.Revisions != nil:
+		return fmt.Sprintf(format, "the meter was changed, and a new one would read all events with one definition")
+	case lacksEvents(ctx, log, m):
+		return fmt.Sprintf(format, "retention has removed some of their events")
+	}
+	return ""
+}
 
 // lacksEvents reports whether retention is known to have removed events that rebuilding a balance would need.
 func lacksEvents(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) bool {
@@ -68,10 +83,10 @@ func lacksEvents(ctx context.Context, log *client.Client, m *oncelog.MeterStatus
 	return errors.Is(err, oncelog.ErrTrimmed)
 }
 
-func removalWarning(m *oncelog.Meter, isLost bool) string {
-	if isLost {
+func removalWarning(m *oncelog.Meter, loss string) string {
+	if loss != "" {
 		return fmt.Sprintf("This removes all balances and statements of %s, including credit that was paid for. %s",
-			m.Name, onlyInBackups)
+			m.Name, loss)
 	}
 	if m.IsBalance() {
 		return fmt.Sprintf("This removes all balances of %s, including credit that was paid for. "+

@@ -1,0 +1,173 @@
+package meter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// changeOptions are the flags of meter change.
+type changeOptions struct {
+	cli.ClientOptions
+	flags                  *pflag.FlagSet
+	topics, where, aliases []string
+	protect                bool
+}
+
+func newChange(c *console.Console) *cobra.Command {
+	var o changeOptions
+	cmd := meterCommand(&o.ClientOptions, &cobra.Command{
+		Use:   "change NAME",
+		Short: "Change how a meter counts new events, or protect it",
+		Long: `Change a meter's topics, conditions or aliases, or protect it against removal.
+The change applies to the events that are stored afterwards, whatever their
+timestamps. Totals, balances, holds, thresholds and statements stay.
+
+Each flag replaces its whole list, and whatever you leave out stays. Topics can
+only be added: to stop counting one, use a condition such as 'topic!=batch'.
+Without flags, the command lists the meter's revisions.
+
+Before you exclude events, stop sending limits with them, and refund any wrong
+charges. Any change, including --protect, prevents a downgrade to 0.9.0.`,
+		Example: `  oncelog meter change wallet --protect
+  oncelog meter change wallet --topic usage,batch
+  oncelog meter change wallet --alias usd=cost
+  oncelog meter change wallet --where 'status<400'`,
+	}, func(ctx context.Context, log *client.Client, name string) error { return o.run(ctx, c, log, name) })
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		return cli.CheckEmpty(cmd.Flags(), "targets", "ca-file", "token-file", "where", "alias")
+	}
+	o.flags = cmd.Flags()
+	flagtype.ListVarP(o.flags, &o.topics, "topic", "t", "count the events of these topics, including the current ones")
+	o.flags.StringArrayVar(&o.where, "where", nil, "only count events that meet a `condition`; repeat it for more, or give '' for none")
+	flagtype.ListVar(o.flags, &o.aliases, "alias", aliasHelp+"; '' for none")
+	o.flags.BoolVar(&o.protect, "protect", false, "reject the meter's removal, until you use --protect=false")
+	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&o.Targets, cli.TopicNames)) // the flag exists
+	return cmd
+}
+
+const aliasHelp = "other `names` for an amount, as in usd=cost, which counts cost as usd"
+
+func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client.Client, name string) error {
+	change, err := o.change()
+	if err != nil {
+		return err
+	}
+	old, err := log.Meter(ctx, name, oncelog.Linearizable)
+	switch {
+	case err != nil:
+		return err
+	case !slices.ContainsFunc([]string{"topic", "where", "alias", "protect"}, o.flags.Changed):
+		return showRevisions(c, o.Output, &old)
+	case !old.Ready: // the request would be retried until its timeout
+		return whyNotReady(&old)
+	}
+	m, err := log.ChangeMeter(ctx, name, change)
+	if err != nil {
+		return withChangeFlags(err)
+	}
+	if err := showRevisions(c, o.Output, &m); err != nil {
+		return err
+	}
+	if len(m.Revisions) <= len(old.Revisions) {
+		return nil
+	}
+	sayEachWarning(c, preview.ChangeWarnings(&old.Meter, &m.Meter))
+	sayWarnings(c, preview.Change(ctx, log, &old.Meter, &m.Meter, m.Revisions[len(m.Revisions)-1].After))
+	return nil
+}
+
+// change returns the request for the flags.
+func (o *changeOptions) change() (change oncelog.MeterChange, err error) {
+	// An unset variable in a script must not drop one of several conditions.
+	if len(o.where) > 1 && slices.Contains(o.where, "") {
+		return change, cli.Usagef("--where '' removes all conditions, so it can't be combined with another one")
+	}
+	change.Topics = o.listOf("topic", o.topics)
+	change.Where = o.listOf("where", o.where)
+	change.Aliases = o.listOf("alias", o.aliases)
+	if o.flags.Changed("protect") {
+		change.Protected = &o.protect
+	}
+	return change, withChangeFlags(change.Validate())
+}
+
+// listOf returns nil for a flag that was left out, and an empty list for an empty text.
+func (o *changeOptions) listOf(flag string, items []string) []string {
+	if !o.flags.Changed(flag) {
+		return nil
+	}
+	return slices.DeleteFunc(append([]string{}, items...), func(item string) bool { return item == "" })
+}
+
+// changeFlags has the flag for each field of a request.
+var changeFlags = map[string]string{"topics": "--topic", "where": "--where", "aliases": "--alias"}
+
+// withChangeFlags turns the faults in a change into a usage error that names the flags.
+func withChangeFlags(err error) error {
+	var fields []oncelog.FieldError
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		fields = invalid.Fields
+	}
+	if p, ok := errors.AsType[*wire.Problem](err); ok {
+		fields = p.Errors
+	}
+	if len(fields) == 0 {
+		return err
+	}
+	return cli.Usagef("%s", strings.Join(cli.NamesOf(fields, func(f oncelog.FieldError) string {
+		field, _, _ := strings.Cut(strings.TrimPrefix(f.Pointer, "/"), "/")
+		return cmp.Or(changeFlags[field], field, "the change") + " " + f.Detail
+	}), "\n"))
+}
+
+func showRevisions(c *console.Console, output string, m *oncelog.MeterStatus) error {
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendMeterStatus(nil, m))
+	}
+	revisions := m.Revisions
+	if revisions == nil {
+		revisions = []oncelog.MeterRevision{m.RevisionAt(0)}
+	}
+	t := c.NewTable("after", "topics", "where", "aliases")
+	for _, r := range revisions {
+		t.AppendRow([]any{r.After, strings.Join(r.Topics, ", "), strings.Join(r.Where, ", "), strings.Join(r.Aliases, ", ")})
+	}
+	t.Render()
+	if m.Protected {
+		c.Print("the meter %s is protected against removal", m.Name)
+	} else {
+		c.Print("the meter %s isn't protected against removal", m.Name)
+	}
+	return nil
+}
+
+// sayLastChange mentions a meter's revisions if any event after a position was read with an earlier one.
+func sayLastChange(c *console.Console, m *oncelog.MeterStatus, position uint64) {
+	if len(m.Revisions) == 0 {
+		return
+	}
+	if last := m.Revisions[len(m.Revisions)-1]; last.After >= position {
+		c.Say("%s was changed after position %d; this lists its revisions:", m.Name, last.After)
+		c.Say("  %s", cli.MeterCommand("change", m.Name))
+	}
+}
+
+func sayEachWarning(c *console.Console, warnings []string) {
+	for _, warning := range warnings {
+		c.Say("%s", c.Wrap("warning: "+warning))
+	}
+}

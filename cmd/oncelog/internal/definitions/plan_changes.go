@@ -1,0 +1,133 @@
+package definitions
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// protectKey is a key of a meter's table. It isn't among the meterKeys, because it's no part of a definition.
+const protectKey = "protect"
+
+// meterChangeKind is raftfsm.KindChanges, which clients can't import.
+const meterChangeKind = 17
+
+// planChange changes what an existing meter reads, and the protection of any meter. It's a late step, because a meter
+// can't be changed while it counts. It must follow the thresholds, which can free a topic that has had notices.
+func (p *Plan) planChange(m listed[oncelog.Meter]) {
+	has := p.state.meter(m.name)
+	if has == nil {
+		has = &oncelog.MeterStatus{Meter: m.want} // as an earlier step creates it
+	}
+	want := revised(has.Meter, m.want)
+	changed := differences(meterKeys, definitionOf(has.Meter), definitionOf(want))
+	step := Step{Action: Change, Loss: len(changed) > 0, isLate: true}
+	var change oncelog.MeterChange
+	for _, d := range changed {
+		switch d.key {
+		case "topic":
+			change.Topics = want.Topics
+		case "where":
+			change.Where = want.Where
+		case "alias":
+			change.Aliases = want.Aliases
+		}
+	}
+	if len(changed) > 0 {
+		p.checkRevision(m, has)
+		for _, warning := range preview.ChangeWarnings(&has.Meter, &want) {
+			p.warn(m.table, changed[0].key, "%s", warning)
+		}
+	}
+	if protect, isListed := m.values[protectKey].(bool); isListed && protect != has.Protected {
+		change.Protected = &protect
+		changed = append(changed, differences(protectionKeys, has.Protected, protect)...)
+		step.Loss = step.Loss || !protect
+	}
+	if len(changed) == 0 {
+		return
+	}
+	step.Detail = describe(changed)
+	step.sets = change
+	p.add(m.table, step)
+	p.needAdmin(m.table, changed[0].key)
+	p.needChanges(m.table, changed[0].key)
+}
+
+func protectionKeys(protect *bool) []key { return []key{{protectKey, protect}} }
+
+// revised returns a meter with the topics, conditions and aliases of a file. A list that the file omits stays.
+func revised(has, want oncelog.Meter) oncelog.Meter {
+	has.Topics = want.Topics
+	if want.Where != nil {
+		has.Where = want.Where
+	}
+	if want.Aliases != nil {
+		has.Aliases = want.Aliases
+	}
+	return has
+}
+
+// checkRevision finds the reasons for which a node would reject a new revision.
+func (p *Plan) checkRevision(m listed[oncelog.Meter], has *oncelog.MeterStatus) {
+	want := revised(has.Meter, m.want)
+	// What an earlier version has accepted must not prevent a change of something else.
+	accepted := query.MeterDoubts(&has.Meter)
+	for _, doubt := range query.MeterDoubts(&want) {
+		if !slices.Contains(accepted, doubt) {
+			p.Problems = append(p.Problems, m.blame(asError(doubt))...)
+		}
+	}
+	p.Problems = append(p.Problems, m.blame(want.Validate())...) // what stays counts toward the size
+	if dropped := preview.TopicsBeyond(has.Topics, want.Topics); len(dropped) > 0 {
+		p.refuse(m.table, "topic", "topics can only be added, so keep %s in the list; to stop counting a topic, "+
+			`add a condition such as "topic!=batch"`, strings.Join(dropped, ", "))
+	}
+	if len(has.Revisions) >= oncelog.MaxMeterRevisions {
+		p.refuse(m.table, "", "a meter can have %d revisions; add a second meter with a new name", oncelog.MaxMeterRevisions)
+	}
+	// The file's own thresholds were checked when it was read.
+	if has.Thresholds.IsZero() || m.values[thresholdsKey] != nil {
+		return
+	}
+	if _, err := meter.NormalizeThresholds(&want, has.Thresholds); err != nil {
+		p.refuse(m.table, "topic", "the meter stores its notices in the topic %q, so it can't count that topic", has.Thresholds.Notices)
+	}
+}
+
+// needChanges refuses what only nodes that can change a meter understand.
+func (p *Plan) needChanges(t table, key string) {
+	outdated := slices.DeleteFunc(slices.Clone(p.state.nodes), func(n oncelog.Member) bool {
+		return n.Clock.IsZero() || n.LatestKind >= meterChangeKind
+	})
+	if names := cli.NamesOf(outdated, func(n oncelog.Member) string { return n.Name }); len(names) > 0 {
+		p.refuse(t, key, "version 0.9.0 can't change or protect a meter, and lacks aliases; upgrade %s first", strings.Join(names, ", "))
+	}
+}
+
+// listOmittedRevision lists the conditions, aliases and protection that only the cluster has for a meter.
+func (p *Plan) listOmittedRevision(m listed[oncelog.Meter], has *oncelog.MeterStatus) {
+	set := oncelog.Meter{Where: has.Where, Aliases: has.Aliases}
+	for _, d := range differences(meterKeys, oncelog.Meter{}, set) {
+		if m.values[d.key] == nil {
+			p.add(m.table, Step{Action: Leave, Detail: d.key + " " + d.to + " isn't in the file"})
+		}
+	}
+	if has.Protected && m.values[protectKey] == nil {
+		p.add(m.table, Step{Action: Leave, Detail: "its protection isn't in the file"})
+	}
+}
+
+// willBeProtected reports whether a meter is protected once the whole file is applied.
+func (p *Plan) willBeProtected(name string) bool {
+	if m := find(p.file.meters, func(m listed[oncelog.Meter]) bool { return m.name == name }); m != nil && m.values[protectKey] != nil {
+		return m.values[protectKey] == true
+	}
+	has := p.state.meter(name)
+	return has != nil && has.Protected
+}

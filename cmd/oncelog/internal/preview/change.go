@@ -1,0 +1,62 @@
+package preview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// ChangeWarnings returns a sentence for each risk of a meter's change, which can lock out readers, or cost money.
+func ChangeWarnings(from, to *oncelog.Meter) (all []string) {
+	added := strings.Join(TopicsBeyond(to.Topics, from.Topics), ", ")
+	if added != "" {
+		all = append(all, fmt.Sprintf(`a token now needs %s too, or it gets 403 for this meter, `+
+			`and "oncelog erase --meters" must select it too`, added))
+	}
+	if added != "" && to.Sum != "" {
+		all = append(all, fmt.Sprintf("a negative amount in %s %s; unless you want refunds there, reject it with a schema",
+			added, effectOfNegative(to)))
+	}
+	all = append(all, AliasWarnings(to, without(to.Aliases, from.Aliases))...)
+	for _, text := range without(from.Aliases, to.Aliases) {
+		field, alias, _ := strings.Cut(text, "=")
+		all = append(all, fmt.Sprintf("an event with only %s now adds nothing to %s, even if it settles a hold", alias, field))
+	}
+	// Even dropping a condition can exclude events, because several values for one field mean "one of these".
+	old, now := query.Canonical(from.Where), query.Canonical(to.Where)
+	if len(now) > 0 && len(without(now, old))+len(without(old, now)) > 0 {
+		all = append(all, "an event that doesn't meet the new conditions is free, even if it settles a hold. "+
+			"With a limit on this meter, it gets 422, or a final refusal if it's already on its way")
+	}
+	return all
+}
+
+// AliasWarnings returns a sentence for each of a meter's new aliases, which an existing schema doesn't check.
+func AliasWarnings(m *oncelog.Meter, aliases []string) (all []string) {
+	for _, text := range aliases {
+		if field, alias, _ := strings.Cut(text, "="); field == m.Sum {
+			all = append(all, fmt.Sprintf("a negative amount in %s %s, and schemas ignore aliases; give it the same rule as %s",
+				alias, effectOfNegative(m), field))
+		}
+	}
+	return all
+}
+
+func effectOfNegative(m *oncelog.Meter) string {
+	if m.IsBalance() {
+		return "can create credit"
+	}
+	return "lowers the total"
+}
+
+// TopicsBeyond returns those of some topics or prefixes that others don't cover completely.
+func TopicsBeyond(topics, others oncelog.TopicPatterns) []string {
+	return without(topics, topics.And(others))
+}
+
+func without(all, unwanted []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(text string) bool { return slices.Contains(unwanted, text) })
+}

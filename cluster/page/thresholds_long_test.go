@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
-func TestPageShowsThresholdsAndLinksToTheirNotices(t *testing.T) {
+func TestPageShowsRevisionsAndThresholdsAndLinksToNotices(t *testing.T) {
 	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	watch := func(name, grants string, thresholds oncelog.Thresholds) {
 		createPageMeter(t, n, oncelog.Meter{Name: name, Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Grants: grants})
@@ -29,6 +29,13 @@ func TestPageShowsThresholdsAndLinksToTheirNotices(t *testing.T) {
 	page, overview := browsertest.Open(t, n.URL()), browsertest.Text("#meter-overview")
 	page.Value(`location.hash = '#meters?name=wallet'`)
 	page.Await(overview, `(?s).*80% of the allowances; a balance of 0 and 2\.5.*`)
+	change := oncelog.MeterChange{
+		Topics: []string{"usage", "batch"}, Where: []string{"note!=<b>test"}, Aliases: []string{"tokens=used"}, Protected: new(true),
+	}
+	_, err = n.Client().ChangeMeter(t.Context(), "wallet", change)
+	require.NoError(t, err)
+	page.Await(overview, `(?s).*against removal.*Revision 1.*position 0.*Revision 2.*position 2.*usage, batch.*note!=<b>test.*tokens=used.*`)
+	picture(page, "revisions")
 	page.Value(`location.hash = '#meters?name=tokens'`)
 	page.Await(overview, `(?s).*80% and 95% of quota; a total of 1,000,000.*`)
 	picture(page, "thresholds")

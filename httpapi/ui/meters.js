@@ -239,22 +239,28 @@ const noMeters = () => h('div', { class: 'notice' },
 
 // overview has what holds for the whole meter, whichever rows are selected.
 function overview(meter) {
-  const { name, topics, grants, where, sum, by, window, zone, rows, ready, after, failure, keep, paused } = meter;
+  const { name, topics, grants, where, sum, aliases, by, window, zone, rows, ready, after, failure, keep, paused } = meter;
   return [
     h('h2', {}, name),
     facts({
-      Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum,
+      Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum, Aliases: aliases?.join(', '),
       Also: alsoOf(meter).map(({ label }) => label).join(', '), By: by?.join(', '),
       'After position': grants && after !== undefined && whole(after),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Keep: keep, Rows: rows && whole(rows) + (meter.rows_outdated ? ' at the last count' : ''),
-      ...thresholdFacts(meter),
+      ...thresholdFacts(meter), Protected: meter.protected && 'against removal',
       Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
+    meter.revisions && h('ol', { class: 'revisions', 'aria-label': 'Revisions' }, meter.revisions.map(revisionItem)),
     meter.warning && h('p', { class: 'care' }, `Warning: ${meter.warning}.`),
     paused && h('p', { class: 'care' }, 'This log was restored, so no rows expire until you run ', h('code', {}, 'oncelog retention confirm'), '.'),
     !ready && h('p', { class: 'none' }, failure ?? `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];
 }
+
+const revisionItem = ({ after, topics, where, aliases }, i) => h('li', {}, facts({
+  [`Revision ${i + 1}`]: `after position ${whole(after)}`,
+  Topics: topics.join(', '), Conditions: where.join(', '), Aliases: aliases.join(', '),
+}));
 
 function thresholdFacts({ thresholds }) {
   if (!thresholds) return {};

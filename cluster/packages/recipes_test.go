@@ -39,3 +39,11 @@ func TestRecipes(t *testing.T) {
 	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
 	run(t, "", environment(n.targets()), program(t, "node"), "testdata/recipes_test.mjs")
 }
+
+// These recipes change the guide's wallet, and need a retention rule, so they get another node.
+func TestRecipesForARunningBalance(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	run(t, "", environment(n.targets(), binary(t)), python, "testdata/changes_test.py", program(t, "node"))
+}

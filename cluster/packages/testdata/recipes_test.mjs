@@ -1,10 +1,8 @@
-// Runs the JavaScript of docs/balances.md. The cluster in ONCELOG_TARGETS has the page's meter.
+// Runs docs/examples/refund.mjs. The cluster in ONCELOG_TARGETS has the meter of docs/balances.md.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { refund } from "../../../docs/examples/refund.mjs";
 import { Client } from "../../../httpapi/typescript/dist/index.js";
 
-const [, code] = readFileSync("../../docs/balances.md", "utf8").match(/```js\n(.*?)```/s);
-const refund = new Function(`${code}; return refund;`)();
 const log = new Client({ timeout: 60 });
 await log.publish("usage", { customer: "exact", usd: "0.3333333333333333333333333333" }, { eventId: "exact/r1" });
 await refund(log, "exact", "r1");

@@ -32,7 +32,7 @@ class Recipe(unittest.TestCase):
     def setUp(self):
         self.customer, self.now, self.worked = uuid.uuid4().hex, JANUARY, 0
         self.during_work = lambda: None
-        self.page = {"model": self.model}
+        self.page = {"model": self.model, "__name__": "recipe"}
         exec(self.code, self.page)
         self.log = self.page["log"] = oncelog.Client(timeout=60)
         self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now)
@@ -135,7 +135,7 @@ class AKnownCostInOneStep(Recipe):
 
 
 class ABalance(Recipe):
-    code = code_of("balances.md")
+    code = code_of("balances.md") + Path("../../docs/examples/refund.py").read_text()
     spent = Decimal("0.4")
 
     def test_a_subscription_from_the_31st_changes_its_plan(self):

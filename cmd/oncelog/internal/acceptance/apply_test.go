@@ -96,13 +96,13 @@ func TestTheJobOfTheGuideToDefinitions(t *testing.T) {
 	require.Contains(t, as(ci, "apply definitions.toml --allow-loss", cli.ExitFailed).err, "needs the right admin")
 	require.Empty(t, as(ci, "definitions", cli.ExitGood).out)
 
-	as(root, "retention set --max-age 90d", cli.ExitGood)
+	as(root, "retention set call --max-age 90d", cli.ExitGood)
 	steps := regexp.MustCompile(`- run: oncelog (.*)`).FindAllStringSubmatch(string(guide), -1)
 	require.Len(t, steps, 2)
 	as(ci, steps[0][1], cli.ExitGood)
 	as(ci, steps[1][1], cli.ExitGood)
-	as(root, "retention set call --max-age 2d", cli.ExitGood)
-	require.Contains(t, as(ci, steps[1][1], cli.ExitDiffers).out, "retention call")
-	as(root, "retention set --max-age 1y", cli.ExitGood)
+	as(root, "retention set --max-age 2d", cli.ExitGood)
+	require.Contains(t, as(ci, steps[1][1], cli.ExitDiffers).out, "retention *")
+	as(root, "retention set call --max-age 1y", cli.ExitGood)
 	require.Contains(t, as(ci, steps[1][1], cli.ExitDiffers).out, "365d to 90d, removes no events now")
 }

@@ -1,0 +1,131 @@
+"""Follows "Change a running balance" in docs/balances.md, on a wallet whose early events have expired.
+
+The cluster in ONCELOG_TARGETS is empty. The argument is the program of Node.js.
+"""
+import os
+import re
+import shlex
+import subprocess
+import sys
+import time
+import unittest
+from decimal import Decimal
+from pathlib import Path
+
+import oncelog
+
+NODE = sys.argv.pop()
+ROOT = Path("../..").resolve()
+GUIDE = (ROOT / "docs/balances.md").read_text()
+BEFORE, WRONG, AFTER = "2026-12-20T08:59:59.999Z", "2026-12-20T09:00:00.000000001Z", "2026-12-20T10:00:00Z"
+
+
+def shell(commands, status=0):
+    commands = commands.replace("bin/oncelog", shlex.quote(os.environ["ONCELOG_BINARY"]))
+    commands = commands.replace("python3", shlex.quote(sys.executable))
+    done = subprocess.run(["bash", "-ec", commands], cwd=ROOT, text=True, input="", capture_output=True)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+def follow(heading, status=0):
+    commands = re.search(f"# {heading}\n.*?```sh\n(.*?)```", GUIDE, re.S)[1]
+    # A person would be asked about the older refund, which the new schema would reject.
+    return shell(commands.replace("schema set", "schema set --yes"), status)
+
+
+def refund_in_javascript(customer, key):
+    subprocess.run([NODE, "--input-type=module", "-e", f"""
+        import {{ refund }} from "./docs/examples/refund.mjs";
+        import {{ Client }} from "./httpapi/typescript/dist/index.js";
+        await refund(new Client({{ timeout: 60 }}), "{customer}", "{key}");"""], cwd=ROOT, check=True)
+
+
+class AWallet(unittest.TestCase):
+    log = oncelog.Client(timeout=60)
+
+    def use(self, key, timestamp=WRONG, topic="usage", **payload):
+        self.log.publish(topic, {"customer": key.split("/")[-2], **payload}, event_id=key, timestamp=timestamp)
+
+    def expect(self, **balances):
+        rows = self.log.meter_totals("wallet", at=WRONG).rows
+        self.assertEqual({row["by"]["customer"]: row["balance"] for row in rows if row["by"]["customer"]},
+                         {customer: Decimal(balance) for customer, balance in balances.items()})
+
+    def test_the_recipes(self):
+        self.start_with_expired_events()
+        follow("Change a running balance")
+        self.assertIn("protected", shell("bin/oncelog meter remove wallet --yes", status=1))
+        self.add_a_topic()
+        self.rename_the_amount()
+        self.take_back_an_hour()
+        self.correct_a_condition()
+        totals = self.log.meter_statement("wallet").totals
+        self.assertEqual(totals["unmatched_refunds"], 0)
+
+    def start_with_expired_events(self):
+        shell("bin/oncelog meter create wallet --topic usage --sum usd --by customer --grants grant")
+        self.log.publish("grant", {"customer": "acme", "usd": 100, "expires": "never"})
+        self.log.publish("grant", {"customer": "bolt", "usd": 10, "expires": "2027-01-01T00:00:00Z"})
+        self.use("acme/expired", BEFORE, usd=9)
+        self.use("acme/kept", BEFORE, usd=1)
+        shell("bin/oncelog retention set usage --max-events 1")
+        deadline = time.monotonic() + 100
+        while self.log.aggregate(topics="usage").rows[0]["count"] > 1:
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.2)
+        shell("bin/oncelog retention remove usage")
+
+        # A refund that the balance wouldn't count must not use up its key.
+        self.use("acme/" + "x" * 250, usd=Decimal("0.1"))
+        self.assertRegex(follow("Take back wrong charges", status=1), "Invalid: .*wallet")
+        self.use("acme/refunded-earlier", usd=7)
+        self.use("/refund/acme/refunded-earlier", usd=-7)
+        self.expect(acme="89.9", bolt="10")
+
+    def add_a_topic(self):
+        self.use("acme/not-yet-billed", topic="batch", usd=50)
+        follow("Add a topic")
+        self.use("acme/same-key", topic="batch", usd=2)
+        self.use("acme/same-key", usd="0.01")
+        self.expect(acme="87.89", bolt="10")
+
+    def rename_the_amount(self):
+        self.use("bolt/before-the-alias", usd=1, cost=50)
+        self.use("bolt/free", cost=50)
+        held = self.log.hold("usage", {"customer": "bolt", "usd": 5}, event_id="bolt/held", timestamp=WRONG,
+                             limits={"wallet": 0})
+        follow("Rename the amount")
+        held.settle({"cost": Decimal("0.3333333333333333333333333333333")})
+        self.use("bolt/old-server", usd=2)
+        self.use("bolt/new-server", cost=8)
+        for payload in ({"usd": 1, "cost": -5}, {"cost": "-5"}, {"usd": -5}, {"price": 5}):
+            self.assertRaises(oncelog.Invalid, self.use, "bolt/wrong", **payload)
+        self.assertRaises(oncelog.OverLimit, self.log.hold, "usage", {"customer": "acme", "cost": 88},
+                          limits={"wallet": 0})
+        self.expect(acme="87.89", bolt="0")  # bolt now has a debt
+
+    def take_back_an_hour(self):
+        self.use("acme/after", AFTER, cost=3)
+        self.log.publish("usage", {"usd": 0}, timestamp=WRONG)
+        for key in ("free", "before-the-alias", "held"):
+            refund_in_javascript("bolt", key)
+        for key in ("refunded-earlier", "x" * 250):
+            refund_in_javascript("acme", key)
+        for _ in range(2):
+            printed = follow("Take back wrong charges")
+            self.assertEqual(printed, "refunds: 7, total: 13.4433333333333333333333333333333\n")
+            self.expect(acme="87", bolt="10")
+        refund_in_javascript("bolt", "new-server")
+        self.assertEqual(self.log.meter_totals("wallet", where={"customer": "bolt"}).rows[0]["credit"], 0)
+
+    def correct_a_condition(self):
+        self.use("acme/failed", AFTER, cost=4, status=500)
+        self.use("acme/served", AFTER, cost=5, status=200)
+        for key in ("acme/excluded", "acme/excluded-too"):
+            self.assertIn("refunds: 1, total: 4\n", follow("Correct a condition"))
+            self.use(key, AFTER, cost=6, status=500)
+            self.expect(acme="82", bolt="10")
+
+
+unittest.main(warnings="ignore")

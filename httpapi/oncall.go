@@ -40,8 +40,10 @@ func (s *Server) noteRejection(r *http.Request, cause rejection.Cause) {
 		s.backend.NoteRejection(oncelog.Rejection{By: noToken, From: entry.From, Reason: string(codeUnauthenticated)}, true)
 		return
 	}
-	// Some checks, such as that of TLS, come before the token's. A webhook only has a topic once its signature is checked.
-	isStranger := s.cfg.Access.IsRoot != nil && grantOf(r.Context()) == nil && cause.Topic == ""
+	// A webhook only has a topic once its signature is checked.
+	isSigned := r.Pattern == inboxPath && cause.Topic != ""
+	// Not all strangers get 401: some checks, such as that of TLS, come before the token's, and Insecure lets them in.
+	isStranger := s.cfg.Access.IsRoot != nil && grantOf(r.Context()) == nil && !isSigned
 	s.backend.NoteRejection(entry, isStranger)
 }
 

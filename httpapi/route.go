@@ -90,7 +90,7 @@ func (s *Server) newRoutes() []route {
 		{"/healthz", anybody, methods{"GET": s.livez}}, // the older name, as in Kubernetes
 		{"/readyz", anybody, methods{"GET": s.readyz}},
 		{"/session", anybody, methods{"GET": s.showSession, "POST": s.createSession, "DELETE": s.deleteSession}},
-		{"/inbox/{name}", need{signature: true}, methods{"POST": s.webhook}},
+		{inboxPath, need{signature: true}, methods{"POST": s.webhook}},
 		{"/publish", publish, methods{"POST": s.publish}},
 		{"/publish/batch", publish, methods{"POST": s.publishBatch}},
 		{"/events", read, methods{"GET": s.events}},

@@ -116,6 +116,7 @@ func (s *Server) elasticsearch(w http.ResponseWriter, r *http.Request) error {
 	status, body := bulk.Answer(r.Method, r.PathValue("api"))
 	if status == http.StatusNotFound && isWrite(r) {
 		s.warnOfDrop(r, status, "oncelog doesn't have this API of Elasticsearch; send logs to /elasticsearch/_bulk")
+		s.noteFailure(r, oncelog.ErrNotFound)
 	}
 	setProduct(w)
 	s.write(w, status, jsonType, body)

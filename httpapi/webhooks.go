@@ -15,6 +15,8 @@ import (
 // senders indent their JSON, and the log doesn't keep that white space.
 const maxWebhookBytes = 4 * oncelog.MaxPayloadBytes
 
+const inboxPath = "/inbox/{name}"
+
 // codeSignature is the code for a webhook without a valid signature.
 const codeSignature wire.Code = "bad_signature"
 

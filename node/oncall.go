@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -28,16 +29,12 @@ func (n *Node) newOnCall() *onCall {
 	}
 }
 
-// noteSkipped lists an event that the meter with a number couldn't measure.
-func (n *Node) noteSkipped(meter uint32, s oncelog.SkippedUsage) {
-	// A node that catches up after days must not report what the others have stopped listing.
-	if n.config.Clock().Sub(s.At) < recent.Retention {
-		n.onCall.usage.Add(meter, s)
-	}
-}
-
+// skippedUsage returns the events of the last day that meters couldn't measure.
 func (n *Node) skippedUsage() []oncelog.SkippedUsage {
-	return n.onCall.usage.Values(n.group.Store.MeterSet())
+	// A node that has caught up after days must not list what the others have dropped.
+	oldest := n.clock.Estimate().Time().Add(-recent.Retention)
+	all := n.onCall.usage.Values(n.group.Store.MeterSet())
+	return slices.DeleteFunc(all, func(s oncelog.SkippedUsage) bool { return s.At.Before(oldest) })
 }
 
 // NoteRejection lists a rejection by the API.

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"compress/gzip"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -141,6 +143,11 @@ func TestEachWayOfPublishingListsItsRejection(t *testing.T) {
 	action := func(topic, document string) string {
 		return fmt.Sprintf("{\"create\":{\"_index\":%q}}\n%s\n", topic, document)
 	}
+	var zipped strings.Builder
+	zipper := gzip.NewWriter(&zipped)
+	_, err := zipper.Write([]byte(good + "\n"))
+	require.NoError(t, errors.Join(err, zipper.Close()))
+	broken := zipped.String() + "this isn't gzip"
 	for i, c := range []struct {
 		request, body string
 		status        int
@@ -176,6 +183,8 @@ func TestEachWayOfPublishingListsItsRejection(t *testing.T) {
 		{lines, mismatch, 422, "order/schema 1"},
 		{lines + "\nPrefer: return=summary", mismatch + "\n" + mismatch, 422, "order/schema 2"},
 		{lines + "\nContent-Encoding: gzip", "alice", 400, "/bad_request 1"},
+		{lines + "\nContent-Encoding: gzip", broken, 400, "/bad_request 1"},
+		{lines + "\nContent-Encoding: gzip\nPrefer: return=summary", broken, 400, "/bad_request 1"},
 
 		{"POST /publish\nContent-Type: application/cloudevents+json", cloud, 422, "order/schema 1"},
 		{"POST /publish\nContent-Type: application/cloudevents+json", `{"type":"usage"}`, 422, "usage/invalid_event 1"},
@@ -190,6 +199,7 @@ func TestEachWayOfPublishingListsItsRejection(t *testing.T) {
 
 		{"POST /v1/logs?topic=order", records, 200, "order/schema 2"},
 		{"POST /v1/logs", "alice", 400, "/bad_request 1"},
+		{"POST /elasticsearch/logs/_doc", `{}`, 404, "/not_found 1"},
 		{"POST /v1/logs/v1/logs", records, 404, "/not_found 1"},
 		{
 			"POST /_bulk", action("order", `{"alice":1}`) + action("other", "{}") + action("secret", "{}") + action("other", "1") +
@@ -209,8 +219,13 @@ func TestEachWayOfPublishingListsItsRejection(t *testing.T) {
 	for request, body := range map[string]string{"POST /publish/batch": array(forbidden, good), "POST /v1/logs?topic=secret": records} {
 		require.Equal(t, 429, w.serve(w.request(limited, request, body)).Code)
 	}
-	require.Equal(t, "secret/rate_limited 2", w.rejectionsBy("limited"))
-	require.InDelta(t, 2, metric(t, w.Node, "oncelog_recent_rejections", "limited"), 0)
+	// Next to a settlement, the code is not_ready.
+	settlement := aliceEvent("usage", usage, `,"limits":{"wallet":7}`)
+	shop := w.token(access.Settings{Name: "shop", Can: []access.Right{access.Publish}})
+	require.Equal(t, 200, w.serve(w.request(shop, "POST /holds", hold(settlement))).Code)
+	require.Contains(t, w.serve(w.request(limited, "POST /publish/batch", array(forbidden, settlement))).Body.String(), "not_ready")
+	require.Equal(t, "secret/rate_limited 3", w.rejectionsBy("limited"))
+	require.InDelta(t, 3, metric(t, w.Node, "oncelog_recent_rejections", "limited"), 0)
 
 	huge := `{"a":"` + strings.Repeat("alice", 1<<18) + `"}`
 	webhook := w.request("", "POST /inbox/in", huge)
@@ -219,6 +234,22 @@ func TestEachWayOfPublishingListsItsRejection(t *testing.T) {
 	require.Equal(t, "hook/too_large 1", w.rejectionsBy("anybody"))
 	require.Contains(t, w.output.String(), `msg="events were rejected" component=api by=shop6 from=192.0.2.1 topic=order reason=schema`)
 	w.requireNoTrace("alice")
+}
+
+func TestAStreamWithManyTopicsAddsFewSeriesAndLines(t *testing.T) {
+	t.Parallel()
+	w := startWatched(t)
+	shop := w.token(access.Settings{Name: "shop", Can: []access.Right{access.Publish}})
+	var lines strings.Builder
+	for i := range 20_000 {
+		fmt.Fprintf(&lines, "{\"topic\":\"%d\"}\n", i)
+	}
+	begin := time.Now()
+	response := w.serve(w.request(shop, "POST /publish/batch\nContent-Type: application/x-ndjson\nPrefer: return=summary", lines.String()))
+	require.Contains(t, response.Body.String(), `"invalid":20000`)
+	require.InDelta(t, 10, metric(t, w.Node, "oncelog_recent_rejections", ""), 0)
+	require.InDelta(t, 1, metric(t, w.Node, "oncelog_recent_rejections", "19999"), 0)
+	require.LessOrEqual(t, strings.Count(w.output.String(), "events were rejected"), 20*(1+int(time.Since(begin).Minutes())))
 }
 
 func TestRequestsWithoutATokenPushNoRejectionOut(t *testing.T) {
@@ -337,7 +368,7 @@ func TestSlowQueriesNameTheirToken(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	var clients sync.WaitGroup
-	// The first ones don't count, or they would be the oldest.
+	// The first four don't count.
 	for _, request := range []string{
 		"/events", "/events?where=source!=alice&wait=1", "/events?search=alice\nAccept: text/event-stream", "/meters",
 		"/aggregate?where=customer=alice", "/events?search=alice", "/meters/wallet/totals?where=customer=alice",
@@ -370,6 +401,7 @@ func TestSlowQueriesNameTheirToken(t *testing.T) {
 	for _, path := range want {
 		require.InDelta(t, 1, metric(t, w.Node, "oncelog_http_slow_queries_total", path), 0, path)
 	}
+	require.InDelta(t, len(want), metric(t, w.Node, "oncelog_http_slow_queries_total", ""), 0)
 	require.Contains(t, w.output.String(), `msg="a query was slow" component=api by=reports from=192.0.2.1 path=/`)
 	w.requireNoTrace("alice")
 }
@@ -436,4 +468,5 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, audit.Changes, 100)
 	require.Equal(t, "alone root meter removed calls", changesOf(audit)[0])
+	require.Subset(t, changesOf(audit), want, "a busy sender only pushes its own changes out")
 }

@@ -35,7 +35,7 @@ func (n *Node) openStores() (err error) {
 	}
 	callbacks := raftlog.Options{Fail: n.fail, Lost: n.noteLoss, AnnounceJournal: n.dir.AnnounceJournal}
 	callbacks.BeginWrite, callbacks.EndWrite = n.writes.Begin, n.writes.End
-	if n.group, err = openStores(n.config, own, n.metrics, callbacks, n.noteSkipped); err != nil {
+	if n.group, err = openStores(n.config, own, n.metrics, callbacks, n.onCall.usage.Add); err != nil {
 		return err
 	}
 	n.undo = append(n.undo, n.group.CloseStores)

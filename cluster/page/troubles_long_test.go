@@ -41,7 +41,7 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 		require.ErrorIs(t, err, oncelog.ErrInvalid)
 	}
 	const cells = `[...document.querySelectorAll('#%s td')].map((td) => td.textContent).join('|')`
-	page.Await(fmt.Sprintf(cells, "rejections"), `anybody\|[\d.]+\|`+regexp.QuoteMeta(markup)+`\|limits\|3\|[\d:]+`)
+	page.Await(fmt.Sprintf(cells, "rejections"), `anybody\|limits\|`+regexp.QuoteMeta(markup)+`\|3\|[\d:]+\|[\d.]+`)
 	page.Await(fmt.Sprintf(cells, "skipped-usage"), `wallet\|no amount, so it was free\|2\|[\d:]+`)
 	require.Equal(t, "0", page.Value(`document.querySelectorAll('img').length`))
 
@@ -58,7 +58,7 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 			_, _ = nodes[0].Client().Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
 		}
 	})
-	page.Await(fmt.Sprintf(cells, "slow-queries"), `anybody\|[\d.]+\|/aggregate\|n1\|[\d.]+ s, running\|.*`)
+	page.Await(fmt.Sprintf(cells, "slow-queries"), `anybody\|/aggregate\|[\d.]+ s, running\|[\d:]+\|n1\|.*`)
 	picture(page, "troubles")
 	page.View(390, "light")
 	page.Await(`document.documentElement.scrollWidth - document.documentElement.clientWidth`, "0")

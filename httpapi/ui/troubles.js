@@ -16,10 +16,10 @@ export function drawTroubles({ nodes, skipped_usage: skipped = [] }) {
   update($('troubles'),
     table('skipped-usage', "Usage that meters couldn't measure", ['meter', 'fault', 'latest event', 'time'],
       skipped.map((s) => [s.meter, skipTexts[s.reason] ?? s.reason, event(s.position), clock(s.at)])),
-    table('rejections', 'Rejected events', ['token', 'from', 'topic', 'reason', 'count', 'latest'],
-      rejectionsOf(nodes).map((r) => [r.by, r.from, r.topic ?? '', r.reason, whole(r.count), clock(r.at)])),
-    table('slow-queries', 'Slow queries', ['token', 'from', 'path', 'node', 'time', 'start'],
-      queries.map((q) => [q.by, q.from, q.path, q.node, `${q.seconds.toFixed(1)} s${q.running ? ', running' : ''}`, clock(q.at)])));
+    table('rejections', 'Rejected events', ['token', 'reason', 'topic', 'count', 'latest', 'from'],
+      rejectionsOf(nodes).map((r) => [r.by, r.reason, r.topic ?? '', whole(r.count), clock(r.at), r.from])),
+    table('slow-queries', 'Slow queries', ['token', 'path', 'duration', 'start', 'node', 'from'],
+      queries.map((q) => [q.by, q.path, `${q.seconds.toFixed(1)} s${q.running ? ', running' : ''}`, clock(q.at), q.node, q.from])));
 }
 
 // rejectionsOf adds up the rejections of all nodes by token, topic and reason. The latest comes first.

@@ -145,16 +145,17 @@ type Answer struct {
 
 // recentLists returns the rejections and the slow queries that still apply at the time of the latest responses.
 func (a *Answer) recentLists(asked time.Time) ([]oncelog.Rejection, []oncelog.SlowQuery) {
-	silence := asked.Sub(a.At)
-	if silence >= recent.Retention {
-		return nil, nil
+	rejections, queries := slices.Clone(a.Rejections), slices.Clone(a.SlowQueries)
+	if asked.Sub(a.At) < maxRunningSilence {
+		return rejections, queries
 	}
-	queries := slices.Clone(a.SlowQueries)
+	// A query may have killed its node, so it stays listed. But it must not seem to run forever.
 	for i := range queries {
-		// A query may have killed its node, so it stays listed. But it must not seem to run forever.
-		queries[i].Running = queries[i].Running && silence < maxRunningSilence
+		queries[i].Running = false
 	}
-	return slices.Clone(a.Rejections), queries
+	oldest := asked.Add(-recent.Retention)
+	rejections = slices.DeleteFunc(rejections, func(r oncelog.Rejection) bool { return r.At.Before(oldest) })
+	return rejections, slices.DeleteFunc(queries, func(q oncelog.SlowQuery) bool { return q.At.Before(oldest) })
 }
 
 // maxRunningSilence is long enough for a node whose queries use all its CPU time.

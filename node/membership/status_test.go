@@ -2,8 +2,10 @@ package membership
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
+	"github.com/oncelog/oncelog"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,4 +27,22 @@ func TestOnlyALaterConfigurationSaysWhoWasRemoved(t *testing.T) {
 	} {
 		require.Equal(t, test.want, test.status.hasRemoved(self, 10), name)
 	}
+}
+
+func TestTheListsOfASilentNodeExpire(t *testing.T) {
+	t.Parallel()
+	last := time.Unix(1e9, 0)
+	a := Answer{At: last, Status: Status{
+		Rejections:  []oncelog.Rejection{{By: "new", At: last}, {By: "old", At: last.Add(-23 * time.Hour)}},
+		SlowQueries: []oncelog.SlowQuery{{Running: true, At: last}},
+	}}
+	rejections, queries := a.recentLists(last.Add(2 * time.Hour))
+	require.Equal(t, a.Rejections[:1], rejections)
+	require.Equal(t, []oncelog.SlowQuery{{At: last}}, queries)
+	rejections, queries = a.recentLists(last.Add(time.Second))
+	require.Len(t, rejections, 2)
+	require.True(t, queries[0].Running)
+	rejections, queries = a.recentLists(last.Add(25 * time.Hour))
+	require.Empty(t, rejections)
+	require.Empty(t, queries)
 }

@@ -34,6 +34,7 @@ func (t *txn) noteSkipped(m *liveMeter, id uint64, processedAt int64) {
 	}
 	if m.reading.Overlong != eval.NoField {
 		note(oncelog.SkipOverlong)
+		return // the event is left out, whatever else it lacks
 	}
 	if m.reading.Missing == 0 {
 		note(oncelog.SkipNoGroup)

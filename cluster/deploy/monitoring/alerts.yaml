@@ -78,14 +78,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Events from {{ $labels.by }}{{ with $labels.topic }} for the topic {{ . }}{{ end }} were rejected: {{ $labels.reason }}'
-          do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.'
+          do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.'
           runbook: troubleshooting.md#events-are-missing
       - alert: OncelogUsageSkipped
         expr: max by (job, meter, reason) (oncelog_meter_skipped_position)
         labels: { severity: ticket }
         annotations:
           summary: 'The meter {{ $labels.meter }} could not measure some events: {{ $labels.reason }}'
-          do: '"oncelog get {{ $value | printf "%.0f" }}" shows the latest one. Fix its publisher, and bill the missing usage with new events.'
+          do: '"oncelog get {{ $value | printf "%.0f" }}" shows the latest one. Fix its publisher, and correct the bills with new events.'
           runbook: troubleshooting.md#events-are-missing
       # Senders of webhooks stop retrying soon, and some never retry. There may be only a few webhooks an hour.
       - alert: OncelogWebhooksTurnedAway

@@ -52,8 +52,8 @@ tests:
       - eval_time: 1h
         alertname: OncelogRequestsRejected
         exp_alerts:
-          - { exp_labels: { severity: ticket, job: o, by: shop, topic: usage, reason: schema }, exp_annotations: { summary: 'Events from shop for the topic usage were rejected: schema', do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
-          - { exp_labels: { severity: ticket, job: o, by: cron, reason: invalid_event }, exp_annotations: { summary: 'Events from cron were rejected: invalid_event', do: '"oncelog status" shows its address, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+          - { exp_labels: { severity: ticket, job: o, by: shop, topic: usage, reason: schema }, exp_annotations: { summary: 'Events from shop for the topic usage were rejected: schema', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+          - { exp_labels: { severity: ticket, job: o, by: cron, reason: invalid_event }, exp_annotations: { summary: 'Events from cron were rejected: invalid_event', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
       - { eval_time: 2h, alertname: OncelogRequestsRejected }
   # All nodes skip the same usage, but one is a little behind.
   - interval: 1m
@@ -64,7 +64,7 @@ tests:
       - { eval_time: 5m, alertname: OncelogUsageSkipped }
       - eval_time: 1h
         alertname: OncelogUsageSkipped
-        exp_alerts: [{ exp_labels: { severity: ticket, job: o, meter: wallet, reason: no_amount }, exp_annotations: { summary: 'The meter wallet could not measure some events: no_amount', do: '"oncelog get 12345678" shows the latest one. Fix its publisher, and bill the missing usage with new events.', runbook: troubleshooting.md#events-are-missing } }]
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, meter: wallet, reason: no_amount }, exp_annotations: { summary: 'The meter wallet could not measure some events: no_amount', do: '"oncelog get 12345678" shows the latest one. Fix its publisher, and correct the bills with new events.', runbook: troubleshooting.md#events-are-missing } }]
       - { eval_time: 2h, alertname: OncelogUsageSkipped }
   # A token and a certificate end 15 days after 1970 began; a node without either says +Inf.
   - interval: 1m

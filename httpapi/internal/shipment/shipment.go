@@ -199,13 +199,13 @@ func (s *Shipment) Reject(key oncelog.Key, reason error) error {
 		s.parts.skip()
 		return nil
 	}
-	topic := s.topicOf(key.Topic)
-	key.Topic = shortened(topic)
+	hasBadTopic := !rejection.IsTopic(cmp.Or(s.options.Topic, key.Topic))
+	key.Topic = shortened(s.topicOf(key.Topic))
 	key.EventID = shortened(key.EventID)
 	s.resultSize += len(key.EventID)
 	return s.add(Result{
 		Key: key, Fault: describe(wire.FieldErrors(reason)[0]),
-		reason: reasonOf(reason), hasBadTopic: !rejection.IsTopic(topic),
+		reason: reasonOf(reason), hasBadTopic: hasBadTopic,
 	})
 }
 

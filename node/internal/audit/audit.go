@@ -49,15 +49,32 @@ func (t *Trail) Add(c oncelog.AuditedChange) {
 	changes := []oncelog.AuditedChange{c}
 	for _, old := range t.changes {
 		isRepeated := old.By == c.By && old.Action == c.Action && old.Subject == c.Subject
-		if !isRepeated && len(changes) < maxChanges {
+		if !isRepeated {
 			changes = append(changes, old)
 		}
+	}
+	if len(changes) > maxChanges {
+		changes = withoutOne(changes)
 	}
 	t.changes = changes
 	t.mu.Unlock()
 	if err := t.save(); err != nil {
 		t.logger.Warn(`a change couldn't be saved for "oncelog audit", which may omit it after a restart`, "error", err)
 	}
+}
+
+// withoutOne removes the oldest change of the sender with the most changes. So a job that keeps creating consumers
+// doesn't push out who has removed a meter.
+func withoutOne(changes []oncelog.AuditedChange) []oncelog.AuditedChange {
+	counts := make(map[string]int)
+	most, oldest := 0, 0
+	for i, c := range changes {
+		counts[c.By]++
+		if counts[c.By] >= most {
+			most, oldest = counts[c.By], i
+		}
+	}
+	return slices.Delete(changes, oldest, oldest+1)
 }
 
 func (t *Trail) save() error {

@@ -41,6 +41,7 @@ var rejectionHints = map[string]string{
 	oncelog.FailedGrant:  `a balance couldn't count the grants. The sender's response names the fault.`,
 	"invalid_event":      `a field of the event is missing or invalid. The sender's response names it.`,
 	"rate_limited":       `the token has reached its rate, which "oncelog token list" shows. Clients retry later.`,
+	"queue_full":         `a node had more events than it could store in time. Clients retry later.`,
 	"forbidden":          `the token lacks the right or the topic. "oncelog token list" shows what it has.`,
 	"unauthenticated":    `the token or the webhook's signature is missing, wrong, expired or revoked.`,
 }
@@ -51,7 +52,7 @@ func showRejections(c *console.Console, nodes []oncelog.Member) {
 	if len(sums) == 0 {
 		return
 	}
-	c.Print("\nSome events were rejected, and not stored.\n")
+	c.Print("\nSome events were rejected.\n")
 	t := c.NewTable("token", "from", "reason", "count", "last (UTC)", "topic")
 	var reasons []string
 	for _, r := range sums {

@@ -41,7 +41,7 @@ meter   latest event  time (UTC)  fault
 wallet          4711  12:01:00    no amount, so it was free
 wallet            17  12:00:00    new_reason
 
-Some events were rejected, and not stored.
+Some events were rejected.
 
 token        from       reason    count  last (UTC)  topic
 shop         192.0.2.8  schema    1,203  12:01:00    usage

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -36,9 +37,11 @@ type Dir struct {
 	path string
 	lock *os.File
 
-	// mu guards state and the identity file.
-	mu    sync.Mutex
-	state Identity
+	// mu guards the identity file, isClosed, and changes of state. Readers don't take it, because each publication
+	// reads the identity, and must not wait for a slow disk.
+	mu       sync.Mutex
+	state    atomic.Pointer[Identity]
+	isClosed bool
 }
 
 // Open locks the data directory of the node called name and counts this run. It creates the
@@ -189,7 +192,7 @@ func (d *Dir) load(name string) error {
 	if err := os.RemoveAll(filepath.Join(dir, draftFile)); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	d.state = own
+	d.state.Store(&own)
 	return d.Update(func(s *Identity) {
 		s.Name, s.TakesAnyName = name, false
 		s.Run++
@@ -197,17 +200,17 @@ func (d *Dir) load(name string) error {
 }
 
 // Identity returns the node's identity.
-func (d *Dir) Identity() Identity {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.state
-}
+func (d *Dir) Identity() Identity { return *d.state.Load() }
 
 // Update changes the identity and writes it to disk. After an error, nothing has changed.
 func (d *Dir) Update(change func(*Identity)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := d.state
+	// Another run of the node may have the directory by now.
+	if d.isClosed {
+		return fmt.Errorf("identity: %w", oncelog.ErrClosed)
+	}
+	next := d.Identity()
 	change(&next)
 	data, err := encodeIdentity(next)
 	if err != nil {
@@ -216,7 +219,7 @@ func (d *Dir) Update(change func(*Identity)) error {
 	if err := ReplaceFile(d.path, data); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	d.state = next
+	d.state.Store(&next)
 	return nil
 }
 
@@ -325,8 +328,13 @@ func (d *Dir) CheckPresent() error {
 	return fmt.Errorf("%w: it was removed, moved or unmounted while the node ran: %w", ErrForeign, err)
 }
 
-// Close releases the lock.
-func (d *Dir) Close() error { return Release(d.lock) }
+// Close releases the lock. Later updates fail.
+func (d *Dir) Close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isClosed = true
+	return Release(d.lock)
+}
 
 // IdentityFile is the name of the file that contains the node's identity.
 const IdentityFile = "node.json"

@@ -76,6 +76,7 @@ func checkEmpty(dir string) error {
 // If Finish fails, the caller must still call Discard.
 func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) error {
 	identity := &Dir{path: filepath.Join(d.path, IdentityFile)}
+	identity.state.Store(new(Identity))
 	err := identity.Update(func(s *Identity) {
 		*s = Identity{
 			Version: identityVersion, NodeID: node, Name: name, ClusterID: cluster, ClusterName: d.ClusterName,

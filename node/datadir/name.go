@@ -12,7 +12,8 @@ func AllowAnyName(dir string) error {
 	if err != nil {
 		return err
 	}
-	d := &Dir{path: filepath.Join(dir, IdentityFile), lock: lock, state: own}
+	d := &Dir{path: filepath.Join(dir, IdentityFile), lock: lock}
+	d.state.Store(&own)
 	// Once a node has run, others may know its name.
 	err = d.Update(func(s *Identity) { s.TakesAnyName = s.Run == 0 })
 	return errors.Join(err, d.Close())

@@ -108,6 +108,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"apply", saveDefinitions(t, "[consumer.defined]") + " " + target},
 		{"erase", "1 --yes --wait " + target},
 		{"erasures", target},
+		{"audit", target},
 		{"backup save", filepath.Join(dir, "backup") + " " + target},
 		{"backup inspect", filepath.Join(dir, "backup")},
 		{"backup nightly", "--dir " + filepath.Join(dir, "nightly") + " " + target},

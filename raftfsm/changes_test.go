@@ -113,7 +113,7 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 	for _, o := range []Operation{
 		NewChangeMeter(1, pinnedChanges[0]), NewRemoveMeter(1), NewChangeMeter(1, pinnedChanges[1]),
 		NewChangeMeter(1, oncelog.MeterChange{Topics: []string{"usage"}}), NewChangeMeter(1, pinnedChanges[2]), NewRemoveMeter(1),
-		NewCreateMeter([]byte(strings.Replace(pinnedBalance, `"wallet"`, `"wallet","aliases":["usd=cost"]`, 1))),
+		NewCreateMeter([]byte(strings.Replace(pinnedBalance, `"wallet"`, `"wallet","aliases":["usd=cost,net"]`, 1))),
 	} {
 		_ = w.try(o) // the first removal and the dropped topic are rejected
 		for _, c := range leftOut.Next(w.logs[len(w.logs)-1]).Changes {
@@ -125,7 +125,7 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 		"meter change wallet --topic usage --topic batch --where org!=internal --alias usd=cost --alias usd=price",
 		"meter change wallet --where  --alias  --protect=false",
 		"meter remove wallet",
-		"meter create wallet --topic usage --sum usd --by org --zone UTC --grants grant --alias usd=cost",
+		`meter create wallet --topic usage --sum usd --by org --zone UTC --grants grant --alias "usd=cost,net"`,
 	}, commands)
 
 	var texts []string

@@ -83,6 +83,17 @@ func flagFor[T comparable](name string, values ...T) (words []string) {
 	return words
 }
 
+// listFlag is flagFor for a flag that splits its value like a row of CSV.
+func listFlag(name string, items []string) (words []string) {
+	for _, item := range items {
+		if strings.ContainsAny(item, `," `) {
+			item = `"` + strings.ReplaceAll(item, `"`, `""`) + `"`
+		}
+		words = append(words, "--"+name, item)
+	}
+	return words
+}
+
 // eraseCommand leaves out the positions after the restored log's last one, because other events will get them.
 func eraseCommand(e ErasurePlan, last uint64) []string {
 	restored := slices.DeleteFunc(e.Events, func(event store.ErasedEvent) bool { return event.ID > last })
@@ -105,7 +116,7 @@ func tokenCommand(data []byte) []string {
 	if json.Unmarshal(data, &t) != nil {
 		return nil
 	}
-	flags := slices.Concat(flagFor("can", t.Can...), flagFor("topic", t.Topics...), flagFor("rate", t.Rate), flagFor("expires", t.Expires))
+	flags := slices.Concat(flagFor("can", t.Can...), listFlag("topic", t.Topics), flagFor("rate", t.Rate), flagFor("expires", t.Expires))
 	return commandLine("token create", flags, t.Name)
 }
 
@@ -126,11 +137,11 @@ func ruleCommand(r oncelog.RetentionRule) []string {
 }
 
 func meterCommand(m oncelog.Meter) []string {
-	flags := slices.Concat(flagFor("topic", m.Topics...), flagFor("where", m.Where...), flagFor("sum", m.Sum),
-		flagFor("by", m.By...), flagFor("window", m.Window), flagFor("zone", m.Zone), flagFor("grants", m.Grants))
-	flags = slices.Concat(flags, flagFor("also-sum", m.Also.Sum...), flagFor("min", m.Also.Min...),
-		flagFor("max", m.Also.Max...), flagFor("avg", m.Also.Avg...), flagFor("last", m.Also.Last...), flagFor("keep", m.Keep))
-	flags = append(flags, flagFor("alias", m.Aliases...)...)
+	flags := slices.Concat(listFlag("topic", m.Topics), flagFor("where", m.Where...), flagFor("sum", m.Sum),
+		listFlag("by", m.By), flagFor("window", m.Window), flagFor("zone", m.Zone), flagFor("grants", m.Grants))
+	flags = slices.Concat(flags, listFlag("also-sum", m.Also.Sum), listFlag("min", m.Also.Min),
+		listFlag("max", m.Also.Max), listFlag("avg", m.Also.Avg), listFlag("last", m.Also.Last), flagFor("keep", m.Keep))
+	flags = append(flags, listFlag("alias", m.Aliases)...)
 	if m.After != nil {
 		flags = append(flags, "--after", fmt.Sprint(*m.After))
 	}
@@ -138,13 +149,13 @@ func meterCommand(m oncelog.Meter) []string {
 }
 
 func changeFlags(c oncelog.MeterChange) []string {
-	list := func(name string, values []string) []string {
-		if values != nil && len(values) == 0 {
-			return []string{"--" + name, ""}
-		}
-		return flagFor(name, values...)
+	flags := slices.Concat(listFlag("topic", c.Topics), flagFor("where", c.Where...), listFlag("alias", c.Aliases))
+	if c.Where != nil && len(c.Where) == 0 {
+		flags = append(flags, "--where", "")
 	}
-	flags := slices.Concat(list("topic", c.Topics), list("where", c.Where), list("alias", c.Aliases))
+	if c.Aliases != nil && len(c.Aliases) == 0 {
+		flags = append(flags, "--alias", "")
+	}
 	switch {
 	case c.Protected == nil:
 		return flags

@@ -6,7 +6,7 @@ import { clock, whole } from './format.js';
 
 const skipTexts = {
   no_amount: 'no amount, so it was free',
-  no_group: 'no group, so it counts for null',
+  no_group: 'no group, so it was counted under null',
   overlong: 'group too long, so it was left out',
 };
 

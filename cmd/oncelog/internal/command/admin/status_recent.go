@@ -16,7 +16,7 @@ func timeOfDay(t time.Time) string { return t.UTC().Format(time.TimeOnly) }
 // skipTexts explains what each reason means for a bill.
 var skipTexts = map[oncelog.SkipReason]string{
 	oncelog.SkipNoAmount: "no amount, so it was free",
-	oncelog.SkipNoGroup:  "no group, so it counts for null",
+	oncelog.SkipNoGroup:  "no group, so it was counted under null",
 	oncelog.SkipOverlong: "group too long, so it was left out",
 }
 
@@ -36,14 +36,16 @@ func showSkippedUsage(c *console.Console, skipped []oncelog.SkippedUsage) {
 
 // rejectionHints explains the reasons that have a remedy on the cluster's side.
 var rejectionHints = map[string]string{
-	oncelog.FailedSchema: `payloads don't match "oncelog schema show TOPIC". "oncelog audit" shows who has changed a schema.`,
-	oncelog.FailedLimits: `limits name a meter that doesn't exist, or can't measure the event. "oncelog audit" shows who has removed or changed one.`,
-	oncelog.FailedGrant:  `a balance couldn't count the grants. The sender's response names the fault.`,
-	"invalid_event":      `a field of the event is missing or invalid. The sender's response names it.`,
-	"rate_limited":       `the token has reached its rate, which "oncelog token list" shows. Clients retry later.`,
-	"queue_full":         `a node had more events than it could store in time. Clients retry later.`,
-	"forbidden":          `the token lacks the right or the topic. "oncelog token list" shows what it has.`,
-	"unauthenticated":    `the token or the webhook's signature is missing, wrong, expired or revoked.`,
+	oncelog.FailedSchema: `The payloads don't match their topic's schema, and the sender's response names the field. ` +
+		`"oncelog audit" shows if someone has changed the schema.`,
+	oncelog.FailedLimits: `The events have a limit on a missing meter, or lack that meter's amount or group. The sender's ` +
+		`response says which. "oncelog audit" shows if someone has removed or changed a meter.`,
+	oncelog.FailedGrant: `A balance couldn't count the grants. The sender's response names the fault.`,
+	"invalid_event":     `A field of the event is missing or invalid. The sender's response names it.`,
+	"rate_limited":      `The token has reached its rate, which "oncelog token list" shows. Clients retry later.`,
+	"queue_full":        `A node had more events than it could store in time. Clients retry later.`,
+	"forbidden":         `The token lacks the right or the topic. "oncelog token list" shows what it has.`,
+	"unauthenticated":   `The token or the webhook's signature is missing, wrong, expired or revoked.`,
 }
 
 // showRejections lists whose events the nodes have rejected.
@@ -93,8 +95,8 @@ func showSlowQueries(c *console.Console, nodes []oncelog.Member) {
 	if !slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return len(m.SlowQueries) > 0 }) {
 		return
 	}
-	c.Print("\n%s\n", c.Wrap("Some queries were slow. A + means that the query is still running. "+
-		"For totals, a meter or columns are much faster than a scan."))
+	c.Print("\n%s\n", c.Wrap("Some queries were slow, or their clients read the results slowly. "+
+		"A + after the seconds marks a query that is still running."))
 	t := c.NewTable("node", "token", "from", "seconds", "start (UTC)", "path")
 	for _, m := range nodes {
 		for _, q := range m.SlowQueries {

@@ -47,11 +47,11 @@ token        from       reason    count  last (UTC)  topic
 shop         192.0.2.8  schema    1,203  12:01:00    usage
 \u001b[2J%s  192.0.2.7  not_json      1  12:00:00
 
-schema: payloads don't match "oncelog schema show TOPIC". "oncelog audit" shows
-who has changed a schema.
+schema: The payloads don't match their topic's schema, and the sender's response
+names the field. "oncelog audit" shows if someone has changed the schema.
 
-Some queries were slow. A + means that the query is still running. For totals, a
-meter or columns are much faster than a scan.
+Some queries were slow, or their clients read the results slowly. A + after the
+seconds marks a query that is still running.
 
 node  token    from             seconds  start (UTC)  path
 n3    reports  192.0.2.9        14.2+    12:01:00     /aggregate

@@ -310,7 +310,7 @@ PROFILE_BENCHMARK = go test -trimpath -run '^$$' -o bin/profiles/$(1).test -cpup
 
 .PHONY: pgo
 pgo: build ## a new profile for the compiler, from a run of the benchmarks; it needs a quiet machine
-	rm -rf bin/profiles && $(BIN) bench --only single,batch,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
+	rm -rf bin/profiles && $(BIN) bench --only single,batch,setup,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
 	$(call PROFILE_BENCHMARK,totals) ./node/aggregate -bench OneAtATime -benchtime 8x
 	$(call PROFILE_BENCHMARK,columns) ./node/aggregate -bench '^BenchmarkColumns$$' -benchtime 1s -events 1000000
 	$(call PROFILE_BENCHMARK,meter) ./raftfsm/store -bench 'Meter/meters=1/customers=10000$$' -benchtime 1000x

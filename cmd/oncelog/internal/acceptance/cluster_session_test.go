@@ -87,7 +87,7 @@ func TestTheSessionOfTheReadme(t *testing.T) {
 		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(output), number.String())
 		pattern = strings.ReplaceAll(pattern, "\n", "(?s:.*)") // a busy machine has more elections
 		if command == "slow leader" {
-			pattern += "|an earlier leader was slow too" // and it may have slowed a leader already
+			pattern += "|an earlier leader was slow too|this machine is so busy" // and it may slow all nodes down
 		}
 		p.enter(command, pattern)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -22,6 +23,8 @@ const (
 	// handoverTime limits the wait for a handover, which usually takes a few seconds.
 	handoverTime = time.Minute
 )
+
+var errStillLeads = errors.New(`still leads after a minute; "oncelog status" shows how the nodes compare`)
 
 // slowDown delays a node's links, and shows what that does to writes.
 func (s *session) slowDown(ctx context.Context, n *cluster.Node) error {
@@ -63,7 +66,13 @@ func (s *session) slowDown(ctx context.Context, n *cluster.Node) error {
 		s.console.Print(`every majority has a slow node, so a handover wouldn't help; type "heal"`)
 		return nil
 	}
-	return s.showHandover(ctx, log, n, begun)
+	err = s.showHandover(ctx, log, n, begun)
+	// A leader must be three times as slow as another node, which the delay alone can't achieve then.
+	if errors.Is(err, errStillLeads) && before > slowTrip/4 {
+		s.console.Print("there is no handover, because this machine is so busy that no node is much faster")
+		return nil
+	}
+	return err
 }
 
 func (s *session) hasFastMajority() bool {
@@ -112,7 +121,7 @@ func (s *session) awaitHandover(ctx context.Context, slow *cluster.Node) (bool, 
 			return false, nil
 		}
 	}
-	return false, fmt.Errorf(`%s still leads after a minute; "oncelog status" shows how the nodes compare`, slow.Name())
+	return false, fmt.Errorf("%s %w", slow.Name(), errStillLeads)
 }
 
 // explainWait returns why a slow leader hasn't handed over, and whether that lasts too long to wait at the prompt.

@@ -90,6 +90,10 @@ class Client:
             name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after,
             also=also, keep=keep))
 
+    def meter(self, name: str) -> dict[str, Any]:
+        """Read a meter's current definition, with the fields of GET /meters/{name}."""
+        return run(self._client.meter(name))
+
     def set_thresholds(
         self, name: str, *, notices: str, percent: Numbers | None = None, total: Numbers | None = None,
         balance: Numbers | None = None, of: str | None = None,

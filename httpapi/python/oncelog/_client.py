@@ -74,6 +74,10 @@ class AsyncClient:
             await self._nodes.runtime.wait((), pause)
             pause = min(2 * pause, 1)
 
+    async def meter(self, name: str) -> dict[str, Any]:
+        path = f"/meters/{quote(name, safe='')}"
+        return await Call(self._nodes, "GET", path).run(lambda meter: dict(loads(meter.content)))
+
     async def set_thresholds(
         self, name: str, *, notices: str, percent: Numbers | None = None, total: Numbers | None = None,
         balance: Numbers | None = None, of: str | None = None,

@@ -27,6 +27,8 @@ export declare class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     createMeter(name: string, definition: MeterDefinition): Promise<void>;
+    /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
+    meter(name: string): Promise<Record<string, unknown>>;
     /**
      * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
      *

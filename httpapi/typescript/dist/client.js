@@ -59,6 +59,11 @@ export class Client {
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
             await sleep(pause);
     }
+    /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
+    async meter(name) {
+        const path = `/meters/${encodeURIComponent(name)}`;
+        return new Call(this.#cluster, { method: "GET", path }).run(({ text }) => JSON.parse(text));
+    }
     /**
      * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
      *

@@ -62,6 +62,11 @@ class Client {
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
             await (0, promises_1.setTimeout)(pause);
     }
+    /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
+    async meter(name) {
+        const path = `/meters/${encodeURIComponent(name)}`;
+        return new queue_js_1.Call(this.#cluster, { method: "GET", path }).run(({ text }) => JSON.parse(text));
+    }
     /**
      * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
      *

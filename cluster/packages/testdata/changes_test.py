@@ -18,6 +18,7 @@ NODE = sys.argv.pop()
 ROOT = Path("../..").resolve()
 GUIDE = (ROOT / "docs/balances.md").read_text()
 BEFORE, WRONG, AFTER = "2026-12-20T08:59:59.999Z", "2026-12-20T09:00:00.000000001Z", "2026-12-20T10:00:00Z"
+LATER = "2027-01-01T00:00:00Z"
 
 
 def shell(commands, status=0):
@@ -60,8 +61,10 @@ class AWallet(unittest.TestCase):
         self.rename_the_amount()
         self.take_back_an_hour()
         self.correct_a_condition()
+        self.refund_under_conditions_on_aliases()
         totals = self.log.meter_statement("wallet").totals
         self.assertEqual(totals["unmatched_refunds"], 0)
+        self.take_back_with_other_fields()
 
     def start_with_expired_events(self):
         shell("bin/oncelog meter create wallet --topic usage --sum usd --by customer --grants grant")
@@ -78,14 +81,19 @@ class AWallet(unittest.TestCase):
 
         # A refund that the balance wouldn't count must not use up its key.
         self.use("acme/" + "x" * 250, usd=Decimal("0.1"))
-        self.assertRegex(follow("Take back wrong charges", status=1), "Invalid: .*wallet")
+        self.assertRegex(follow("Take back wrong charges", status=1), "not refunded: event 5, amount 0.1: .*wallet")
         self.use("acme/refunded-earlier", usd=7)
         self.use("/refund/acme/refunded-earlier", usd=-7)
         self.expect(acme="89.9", bolt="10")
 
     def add_a_topic(self):
         self.use("acme/not-yet-billed", topic="batch", usd=50)
+        security = (ROOT / "docs/security.md").read_text()
+        schema = re.search("# Who can create credit\n.*?```json\n(.*?)```", security, re.S)[1]
+        shell(f"echo '{schema}' | bin/oncelog schema set batch -")
         follow("Add a topic")
+        self.use("acme/refunded-by-billing", usd=6)
+        self.use("/refund/acme/refunded-by-billing", topic="refund", usd=-6)
         self.use("acme/same-key", topic="batch", usd=2)
         self.use("acme/same-key", usd="0.01")
         self.expect(acme="87.89", bolt="10")
@@ -99,8 +107,9 @@ class AWallet(unittest.TestCase):
         held.settle({"cost": Decimal("0.3333333333333333333333333333333")})
         self.use("bolt/old-server", usd=2)
         self.use("bolt/new-server", cost=8)
-        for payload in ({"usd": 1, "cost": -5}, {"cost": "-5"}, {"usd": -5}, {"price": 5}):
-            self.assertRaises(oncelog.Invalid, self.use, "bolt/wrong", **payload)
+        for payload in ({"usd": 0, "cost": -5}, {"cost": "-5"}, {"usd": -5}, {"price": 5}):
+            for topic in ("usage", "batch"):
+                self.assertRaises(oncelog.Invalid, self.use, "bolt/wrong", topic=topic, **payload)
         self.assertRaises(oncelog.OverLimit, self.log.hold, "usage", {"customer": "acme", "cost": 88},
                           limits={"wallet": 0})
         self.expect(acme="87.89", bolt="0")  # bolt now has a debt
@@ -110,7 +119,7 @@ class AWallet(unittest.TestCase):
         self.log.publish("usage", {"usd": 0}, timestamp=WRONG)
         for key in ("free", "before-the-alias", "held"):
             refund_in_javascript("bolt", key)
-        for key in ("refunded-earlier", "x" * 250):
+        for key in ("refunded-earlier", "refunded-by-billing", "x" * 250):
             refund_in_javascript("acme", key)
         for _ in range(2):
             printed = follow("Take back wrong charges")
@@ -126,6 +135,37 @@ class AWallet(unittest.TestCase):
             self.assertIn("refunds: 1, total: 4\n", follow("Correct a condition"))
             self.use(key, AFTER, cost=6, status=500)
             self.expect(acme="82", bolt="10")
+
+    def refund_under_conditions_on_aliases(self):
+        shell("bin/oncelog meter change wallet --alias usd=price.net,usd=cost --where ''")
+        self.use("acme/now-excluded", LATER, cost=7, status=500)
+        [excluded] = self.log.events(event_id="acme/now-excluded", topics="usage")
+        shell("bin/oncelog meter change wallet --where 'status!=500' --where 'cost<1000' --where 'price.unit!=EUR'")
+        for language in ("python", "javascript"):
+            self.use(f"acme/{language}", LATER, cost=5)
+            self.use(f"acme/nested-{language}", LATER, cost=1, price={"net": 2, "unit": "USD"})
+        self.expect(acme="61", bolt="10")
+        for key in ("javascript", "nested-javascript"):
+            refund_in_javascript("acme", key)
+        self.expect(acme="68", bolt="10")
+        printed = shell(f"python3 docs/examples/refund.py {LATER} 2028-01-01", status=1)
+        failure = f"not refunded: event {excluded['id']}, amount 7: .*conditions.*\n"
+        self.assertCountEqual(re.sub(failure, "failure\n", printed).splitlines(), ["refunds: 4, total: 14", "failure"])
+        self.expect(acme="75", bolt="10")
+
+        # The refund now has other fields than the first time.
+        shell("bin/oncelog meter change wallet --where ''")
+        refund_in_javascript("acme", "python")
+        self.assertEqual(shell(f"python3 docs/examples/refund.py {LATER} 2028-01-01"), "refunds: 5, total: 21\n")
+        self.expect(acme="82", bolt="10")
+
+    def take_back_with_other_fields(self):
+        self.log.create_meter("teams", topics=["call.*", "refund"], sum="eur", by=["org.id", "team"], grants="gift")
+        for team, eur in (("a", 1), ("b", 2)):
+            self.log.publish("call.out", {"org": {"id": 7}, "team": team, "eur": eur}, timestamp=WRONG)
+        printed = shell("""sed 's/"wallet"/"teams"/' docs/examples/refund.py | python3 - 2026-12-20 2026-12-21""")
+        self.assertEqual(printed, "refunds: 2, total: 3\n")
+        self.assertEqual([row["credit"] for row in self.log.meter_totals("teams").rows], [0, 0])
 
 
 unittest.main(warnings="ignore")

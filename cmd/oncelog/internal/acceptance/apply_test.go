@@ -43,7 +43,7 @@ func TestTheStatusesAndOutputsOfApply(t *testing.T) {
 	require.Empty(t, good(t, "", "definitions", "--targets", url))
 
 	apply(cli.ExitGood, both, "--allow-loss")
-	require.Equal(t, both, good(t, "", "definitions", "--targets", url))
+	require.Equal(t, strings.Replace(both, meter, meter+"where = []\n", 1), good(t, "", "definitions", "--targets", url))
 	require.Equal(t, "the cluster matches the file\n", apply(cli.ExitGood, both).out)
 	require.Contains(t, apply(cli.ExitGood, meter, "--check").out, "not in the file")
 	apply(cli.ExitDiffers, meter, "--check", "--strict")

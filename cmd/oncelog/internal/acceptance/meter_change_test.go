@@ -36,18 +36,20 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 		{"--topic usage,batch", `^warning: .*needs batch too.*403.*erase --meters.*\nwarning: a negative amount in batch.*\n.*no such topic\n$`},
 		{"--where state<400", `^warning: .* is free.*422.*final refusal.*\nwarning: --where "state<400": none of.*\n$`},
 		{"--where state<400 --alias usd=cost --topic batch,usage", `^$`},
-		{"--where ''", `^$`},
+		{"--where payload.usd>0", `^warning: .*usd>0" ignores aliases.*only cost can be free.*\nwarning: .*"state<400" no longer applies`},
+		{"--where ''", `^warning: the condition ".*usd>0" no longer applies.*\n$`},
 		{"--protect", `^$`},
 		{"--alias ''", `^warning: an event with only cost now adds nothing to usd`},
 	} {
 		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet "+c[0]).err, c[0])
 	}
-	const revisions = `after  topics        where      aliases
+	const revisions = `after  topics        where          aliases
     0  usage
-    1  usage                    usd=cost
-    1  usage, batch             usd=cost
-    1  usage, batch  state<400  usd=cost
-    1  usage, batch             usd=cost
+    1  usage                        usd=cost
+    1  usage, batch                 usd=cost
+    1  usage, batch  state<400      usd=cost
+    1  usage, batch  payload.usd>0  usd=cost
+    1  usage, batch                 usd=cost
     1  usage, batch
 the meter wallet is protected against removal
 `
@@ -79,12 +81,14 @@ the meter wallet is protected against removal
 	created := run(cli.ExitGood, "meter create costs -t usage --sum usd --alias usd=cost")
 	require.Regexp(t, `^warning: a negative amount in cost lowers the total.*\n$`, created.err)
 	require.Equal(t, "count,sum(usd)\n1,5\n", run(cli.ExitGood, "meter show costs -o csv").out)
+	created = run(cli.ExitGood, "meter create small -t usage --sum usd --alias usd=cost --where cost<9")
+	require.Contains(t, created.err, `"cost<9" ignores aliases, so an event with only usd can be free`)
 }
 
 func TestNoCommandRemovesAProtectedMeter(t *testing.T) {
 	t.Parallel()
 	run := runsAtNewNode(t)
-	const definition = "[meter.wallet]\ntopic = [\"usage\"]\nsum = \"usd\"\nby = [\"customer\"]\ngrants = \"grant\"\n"
+	const definition = "[meter.wallet]\ntopic = [\"usage\"]\nwhere = []\nsum = \"usd\"\nby = [\"customer\"]\ngrants = \"grant\"\n"
 	protected := definition + "protect = true\n"
 	run(cli.ExitGood, "apply "+saveDefinitions(t, protected))
 	run(cli.ExitGood, `publish -t grant {"customer":"acme","usd":50,"expires":"never"}`)

@@ -30,6 +30,11 @@ func (s *state) text() string {
 	}
 	for _, m := range s.meters {
 		keys := append(meterKeys(s.exported(m.Meter)), protectionKeys(&m.Protected)...)
+		// Omitted conditions stay, so a check wouldn't notice if someone added one. The same goes for
+		// aliases, but version 0.9.0 would reject their key.
+		if len(m.Where) == 0 {
+			find(keys, func(k key) bool { return k.name == "where" }).field = &emptyList{}
+		}
 		tables = append(tables, tableText(keys, kindMeter, m.Name))
 		if !m.Thresholds.IsZero() {
 			tables = append(tables, tableText(thresholdKeys(&m.Thresholds), kindMeter, m.Name, thresholdsKey))

@@ -30,6 +30,8 @@ type (
 	attempts int
 	// amounts are exact decimal numbers.
 	amounts []string
+	// emptyList is only printed. Unlike an omitted list, it clears the cluster's.
+	emptyList struct{}
 )
 
 func meterKeys(m *oncelog.Meter) []key {
@@ -213,6 +215,8 @@ func (k key) text() string {
 		return unlessZero(len(*field), listText(*field))
 	case *conditions:
 		return unlessZero(len(*field), listText(*field))
+	case *emptyList:
+		return "[]"
 	case *amounts:
 		return unlessZero(len(*field), "["+strings.Join(cli.NamesOf(*field, amountText), ", ")+"]")
 	case *bool:

@@ -72,6 +72,9 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	if len(m.want.Aliases) > 0 {
 		p.needChanges(m.table, "alias")
 	}
+	for _, warning := range preview.ConditionWarnings(&m.want) {
+		p.warn(m.table, "where", "%s", warning)
+	}
 	if m.want.IsBalance() {
 		p.checkNewBalance(m)
 	}

@@ -195,6 +195,25 @@ func TestAPlanWarnsOfWhatAChangedBalanceRisks(t *testing.T) {
 	require.Regexp(t, "histories are partial$", warnings("topic = ['a', 'b'] | protect = true"+rule))
 }
 
+func TestAPlanWarnsOfAConditionOnARenamedAmount(t *testing.T) {
+	t.Parallel()
+	const meter = "[meter.m] | topic = 'a' | sum = 'n' | "
+	const both = meter + "where = 'n>0' | alias = 'n=cost'"
+	for has, warns := range map[string]bool{"": true, meter + "where = 'n>0'": true, meter + "alias = 'n=cost'": true, both: false} {
+		p := compare(fileOf(t, both), stateOf(fileOf(t, has)))
+		assert.Equal(t, warns, strings.Contains(p.Warnings.Error(), `"n>0" ignores aliases`), has)
+	}
+}
+
+func TestAnExportDiffersFromALaterCondition(t *testing.T) {
+	t.Parallel()
+	s := stateOf(fileOf(t, "meter.m.topic = 'a'"))
+	exported := fileOf(t, s.text())
+	require.False(t, compare(exported, s).Differs())
+	s.meters[0].Where = []string{"status<400"}
+	require.True(t, compare(exported, s).Differs())
+}
+
 func TestAPlanDoubtsMinutesWhereMonthsAreLikely(t *testing.T) {
 	t.Parallel()
 	for text, isDoubtful := range map[string]bool{

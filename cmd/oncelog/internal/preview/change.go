@@ -25,8 +25,13 @@ func ChangeWarnings(from, to *oncelog.Meter) (all []string) {
 		field, alias, _ := strings.Cut(text, "=")
 		all = append(all, fmt.Sprintf("an event with only %s now adds nothing to %s, even if it settles a hold", alias, field))
 	}
-	// Even dropping a condition can exclude events, because several values for one field mean "one of these".
+	all = append(all, without(ConditionWarnings(to), ConditionWarnings(from))...)
 	old, now := query.Canonical(from.Where), query.Canonical(to.Where)
+	for _, dropped := range without(old, now) {
+		all = append(all, fmt.Sprintf("the condition %q no longer applies, because a change replaces all conditions; "+
+			"to keep it, list it too", dropped))
+	}
+	// Even dropping a condition can exclude events, because several values for one field mean "one of these".
 	if len(now) > 0 && len(without(now, old))+len(without(old, now)) > 0 {
 		all = append(all, "an event that doesn't meet the new conditions is free, even if it settles a hold. "+
 			"With a limit on this meter, it gets 422, or a final refusal if it's already on its way")
@@ -43,6 +48,35 @@ func AliasWarnings(m *oncelog.Meter, aliases []string) (all []string) {
 		}
 	}
 	return all
+}
+
+// ConditionWarnings returns a sentence for each condition on an amount that has two names, of which it only reads one.
+func ConditionWarnings(m *oncelog.Meter) (all []string) {
+	for _, condition := range query.Canonical(m.Where) {
+		for _, text := range m.Aliases {
+			read, other, _ := strings.Cut(text, "=")
+			if hasField(condition, other) {
+				read, other = other, read
+			}
+			if hasField(condition, read) {
+				all = append(all, fmt.Sprintf("the condition %q ignores aliases, so an event with only %s "+
+					"can be free, or be counted by mistake; use a condition on another field", condition, other))
+			}
+		}
+	}
+	return all
+}
+
+// hasField reports whether a condition is about a field of the payload, in any of its spellings.
+func hasField(condition, field string) bool {
+	return slices.ContainsFunc(query.NamesIn([]string{condition}), func(name string) bool { return pathOf(name) == pathOf(field) })
+}
+
+func pathOf(field string) string {
+	if pointer, ok := strings.CutPrefix(field, "/payload/"); ok {
+		return strings.ReplaceAll(pointer, "/", ".")
+	}
+	return strings.TrimPrefix(field, "payload.")
 }
 
 func effectOfNegative(m *oncelog.Meter) string {

@@ -285,7 +285,7 @@ removed balance back, or replaces one without a pause. Use the position that
 		if err := checkDefinition(&m); err != nil {
 			return err
 		}
-		sayEachWarning(c, slices.Concat(sum.warnings(), keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases)))
+		sayEachWarning(c, slices.Concat(sum.warnings(), keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()

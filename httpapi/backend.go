@@ -42,7 +42,7 @@ type abilities interface {
 	consumerDefiner
 	forgetter
 	keepSetter
-	meterChanger
+	changeApplier
 	thresholdSetter
 	newRulesSetter
 	bookkeeper
@@ -218,11 +218,15 @@ func (a *adapter) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server keeps all its rows", oncelog.ErrRefused)
 }
 
-func (a *adapter) ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error) {
-	if meters, ok := a.cfg.Meters.(meterChanger); ok {
-		return meters.ChangeMeter(ctx, name, c)
+func (a *adapter) ApplyMeterChange(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
+	if meters, ok := a.cfg.Meters.(changeApplier); ok {
+		return meters.ApplyMeterChange(ctx, name, c)
 	}
-	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server can't be changed", oncelog.ErrRefused)
+	if meters, ok := a.cfg.Meters.(meterChanger); ok {
+		m, err := meters.ChangeMeter(ctx, name, c)
+		return m, true, err // The audit may list a repeat, but must not miss a change.
+	}
+	return oncelog.MeterStatus{}, false, fmt.Errorf("%w: a meter of this server can't be changed", oncelog.ErrRefused)
 }
 
 func (a *adapter) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {

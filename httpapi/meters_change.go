@@ -13,6 +13,11 @@ type meterChanger interface {
 	ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error)
 }
 
+// changeApplier is like meterChanger, and also reports whether a change has had an effect.
+type changeApplier interface {
+	ApplyMeterChange(ctx context.Context, name string, c oncelog.MeterChange) (_ oncelog.MeterStatus, hasEffect bool, _ error)
+}
+
 // changeMeter handles PATCH /meters/{name}.
 func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 	if _, err := newParams(r); err != nil {
@@ -23,8 +28,8 @@ func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
-		m, err := s.backend.ChangeMeter(ctx, r.PathValue("name"), change)
-		if err == nil { // without the conditions, which may name a customer who is forgotten later
+		m, hasEffect, err := s.backend.ApplyMeterChange(ctx, r.PathValue("name"), change)
+		if err == nil && hasEffect { // without the conditions, which may name a customer who is forgotten later
 			s.auditChange(r, "meter changed", m.Name, "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
 				"aliases", m.Aliases, "protected", m.Protected, "revisions", max(len(m.Revisions), 1))
 		}

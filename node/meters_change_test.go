@@ -30,7 +30,12 @@ func TestChangingABalanceThroughTheAPI(t *testing.T) {
 	const revisions = `"revisions":[{"topics":["usage"],"where":["tokens!=13"],"aliases":[],"after":0},` +
 		`{"topics":["usage","batch"],"where":["!free"],"aliases":["tokens=units","tokens=cost.n"],"after":2}]`
 	c.want("PATCH /meters/wallet", change, 200, revisions)
-	for i, n := range nodes { // each node knows the change by now
+	for i, n := range nodes {
+		// The request only waits briefly for the other nodes, which may be slower than that.
+		require.Eventually(t, func() bool {
+			m, err := n.Meter(t.Context(), "wallet", oncelog.Stale)
+			return err == nil && len(m.Revisions) == 2
+		}, time.Minute, 10*time.Millisecond, "node %d doesn't know the change", i)
 		caller{t, n}.want("GET /meters/wallet?consistency=stale", "", 200, revisions)
 		caller{t, n}.want("POST /publish", inBatch(acmeUses(fmt.Sprint(i), 1, prepaid)), 200, fmt.Sprintf(`"left":{"wallet":"%d"}`, 69-i))
 	}

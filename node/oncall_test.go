@@ -431,6 +431,7 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 		{"DELETE /consumers/mailer", "", "consumer removed mailer"},
 		{"PUT /meters/calls", `{"topics":["a"],"where":["name=alice"],"window":"day"}`, "meter created calls"},
 		{"PATCH /meters/calls", `{"where":["name!=alice"]}`, "meter changed calls"},
+		{"PATCH /meters/calls", `{"where":["name!=alice"],"protected":false}`, ""},
 		{"PUT /meters/calls/keep", `{"keep":"9d"}`, "keep of a meter set calls"},
 		{"PUT /meters/wallet/thresholds", `{"notices":"n","balance":[1]}`, "thresholds of a meter set wallet"},
 		{"DELETE /meters/wallet/thresholds", "", "thresholds of a meter removed wallet"},

@@ -13,28 +13,30 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// ChangeMeter changes how a meter reads new events, or its protection.
-func (s *Service) ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (status oncelog.MeterStatus, err error) {
+// ChangeMeter changes how a meter reads new events, or its protection. hasEffect is false for a repeat.
+func (s *Service) ChangeMeter(
+	ctx context.Context, name string, c oncelog.MeterChange,
+) (status oncelog.MeterStatus, hasEffect bool, err error) {
 	m, err := s.meter(ctx, name, oncelog.Linearizable)
 	if err != nil {
-		return status, err
+		return status, false, err
 	}
 	// Even a rejected entry would prevent a downgrade, so only a valid change that has an effect is proposed.
-	hasEffect, err := checkChange(m, c)
+	hasEffect, err = checkChange(m, c)
 	if err != nil {
-		return status, err
+		return status, false, err
 	}
 	if hasEffect {
 		m, err = s.applyChange(ctx, m, c)
 		if err != nil {
-			return status, err
+			return status, false, err
 		}
 	}
 	// A repeat waits too, because the response to the first request may have been lost. See maxStaleness.
 	if hasEffect || m.IsRevised() {
 		s.Cluster.AwaitMembers(ctx)
 	}
-	return s.status(ctx, m), nil
+	return s.status(ctx, m), hasEffect, nil
 }
 
 // checkChange reports whether a change would have an effect, or why the meter can't get it.

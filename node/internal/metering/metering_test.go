@@ -150,6 +150,22 @@ func TestRetentionOnlyWaitsForAMeterThatCanFinish(t *testing.T) {
 	require.Empty(t, n.Uncounted(), "every step fails")
 }
 
+func TestAChangedBalanceWithoutStatementsPromisesNoExactRebuild(t *testing.T) {
+	t.Parallel()
+	definition, err := meter.Define(&oncelog.Meter{Name: "wallet", Topics: []string{"usage"}, Sum: "n", Grants: "grant"})
+	require.NoError(t, err)
+	m, err := meter.Decode(1, definition)
+	require.NoError(t, err)
+	m.Statements = false
+	_, err = selectAccounts(&meter.State{Meter: m}, nil)
+	require.ErrorContains(t, err, "from its events: oncelog meter create")
+
+	m, err = m.Changed(oncelog.MeterChange{Aliases: []string{"n=cost"}}, 1)
+	require.NoError(t, err)
+	_, err = selectAccounts(&meter.State{Meter: m}, nil)
+	require.ErrorContains(t, err, "the amounts can differ")
+}
+
 func TestABalanceThatIsBeingBuiltJudgesNoEvent(t *testing.T) {
 	t.Parallel()
 	n := newLagging(t)

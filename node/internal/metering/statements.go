@@ -133,9 +133,13 @@ func selectAccounts(m *meter.State, where []string) (query.Selection, error) {
 			"and histories; read its totals instead", oncelog.ErrInvalidQuery, m.Name)
 	}
 	if !m.Statements {
+		var caveat string
+		if m.IsRevised() {
+			caveat = " (the amounts can differ, because that reads all events with the last revision)"
+		}
 		return query.Selection{}, fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no "+
-			"statements or histories; once all nodes are upgraded, build a new one from its events: %s",
-			oncelog.ErrRefused, m.Name, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
+			"statements or histories; once all nodes are upgraded, build a new one from its events%s: %s",
+			oncelog.ErrRefused, m.Name, caveat, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
 	}
 	if err := checkReady(m); err != nil {
 		return query.Selection{}, err

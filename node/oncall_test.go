@@ -432,6 +432,8 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 		{"PUT /meters/calls", `{"topics":["a"],"where":["name=alice"],"window":"day"}`, "meter created calls"},
 		{"PATCH /meters/calls", `{"where":["name!=alice"]}`, "meter changed calls"},
 		{"PATCH /meters/calls", `{"where":["name!=alice"],"protected":false}`, ""},
+		{"PATCH /meters/calls", `{"protected":true}`, "meter protected calls"},
+		{"PATCH /meters/calls", `{"protected":false}`, "meter no longer protected calls"},
 		{"PUT /meters/calls/keep", `{"keep":"9d"}`, "keep of a meter set calls"},
 		{"PUT /meters/wallet/thresholds", `{"notices":"n","balance":[1]}`, "thresholds of a meter set wallet"},
 		{"DELETE /meters/wallet/thresholds", "", "thresholds of a meter removed wallet"},

@@ -83,6 +83,12 @@ the meter wallet is protected against removal
 	require.Equal(t, "count,sum(usd)\n1,5\n", run(cli.ExitGood, "meter show costs -o csv").out)
 	created = run(cli.ExitGood, "meter create small -t usage --sum usd --alias usd=cost --where cost<9")
 	require.Contains(t, created.err, `"cost<9" ignores aliases, so an event with only usd can be free`)
+
+	// Neither a busy topic nor an earlier typo hides the next one.
+	run(cli.ExitGood, "load --events 16000")
+	for _, typo := range []string{"stauts<400", "stauts<300"} {
+		assert.Contains(t, run(cli.ExitGood, "meter change wallet --where "+typo).err, "check the spelling")
+	}
 }
 
 func TestNoCommandRemovesAProtectedMeter(t *testing.T) {

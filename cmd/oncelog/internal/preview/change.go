@@ -13,7 +13,7 @@ import (
 func ChangeWarnings(from, to *oncelog.Meter) (all []string) {
 	added := strings.Join(TopicsBeyond(to.Topics, from.Topics), ", ")
 	if added != "" {
-		all = append(all, fmt.Sprintf(`a token now needs %s too, or it gets 403 for this meter, `+
+		all = append(all, fmt.Sprintf(`a token now needs %s too, or it gets 403 when it reads this meter, `+
 			`and "oncelog erase --meters" must select it too`, added))
 	}
 	if added != "" && to.Sum != "" {

@@ -6,7 +6,9 @@ publish to that topic, and read the balance's topics and grants. Conditions afte
     python3 refund.py 2026-12-20T09:00Z 2026-12-20T10:00Z model=large
 
 It reads each customer's history, which scans the log unless there is an index by customer.
-It lists any charge that it can't refund, and then exits with 1. Grant credit for those.
+It lists any charge that it can't refund, and then exits with 1. Grant credit for those, and for any that
+retention has removed. The total includes the refunds of earlier runs. The client finds the cluster, its authority
+and the token in ONCELOG_TARGETS, ONCELOG_CA_FILE and ONCELOG_TOKEN_FILE.
 """
 import contextlib
 import decimal
@@ -47,10 +49,14 @@ def take_back(since, until, *conditions):
 def charges(meter, **selection):
     """Yield each selected event that the balance has charged, with the amount."""
     events = {event["id"]: event for event in log.events(topics=meter["topics"], **selection)}
+    groups = log.aggregate(topics=meter["topics"], by=meter.get("by"), **selection)
+    for warning in groups.warnings:
+        if warning["code"] in ("removed", "empty_range", "doubtful"):  # The selection may lack some charges.
+            print("warning:", warning["detail"], file=sys.stderr)
     if not events:
         return
     positions = {"after": min(events) - 1, "before": max(events) + 1}
-    for row in log.aggregate(topics=meter["topics"], by=meter.get("by"), **selection).rows:
+    for row in groups.rows:
         group = row.get("by", {})
         if None in group.values():  # These events have no customer.
             continue

@@ -125,6 +125,9 @@ class AWallet(unittest.TestCase):
             printed = follow("Take back wrong charges")
             self.assertEqual(printed, "refunds: 7, total: 13.4433333333333333333333333333333\n")
             self.expect(acme="87", bolt="10")
+        self.assertRegex(shell("python3 docs/examples/refund.py 2026-12-20T08:00Z 2026-12-20T09:00Z usd=9"),
+                         "no refunds\nwarning: .*retention")
+        self.assertIn("warning: ", shell("python3 docs/examples/refund.py 2026-12-21 2026-12-20"))
         refund_in_javascript("bolt", "new-server")
         self.assertEqual(self.log.meter_totals("wallet", where={"customer": "bolt"}).rows[0]["credit"], 0)
 

@@ -106,7 +106,15 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "let keys expire", answer}
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
 		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
-	case p.Code != wire.CodeNotFound:
+	case p.Code == wire.CodeNotFound:
+		return asUnknownPath(t, r, p, answer)
+	}
+	return answer
+}
+
+// asUnknownPath is asOutdated for a response that says "not found".
+func asUnknownPath(t *target, r request, p *wire.Problem, answer error) error {
+	switch {
 	case lacksMeterPath(thresholdsPath, r, p):
 		return &outdatedError{t, "give a meter thresholds", answer}
 	case lacksMeterPath(statementPath, r, p):

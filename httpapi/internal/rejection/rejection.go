@@ -84,6 +84,9 @@ func CauseOf(err error) (c Cause, ok bool) {
 
 // IsTopic reports whether an event can have this topic.
 func IsTopic(name string) bool {
+	if name == "" { // A request can have half a million records without one, and each error takes memory.
+		return false
+	}
 	probe := oncelog.Event{Topic: name, EventID: "x", Source: "x", Payload: []byte("{}"), Timestamp: time.Unix(0, 0)}
 	return probe.Validate() == nil
 }

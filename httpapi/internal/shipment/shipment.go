@@ -108,6 +108,10 @@ var reasons = []string{
 }
 
 func reasonOf(err error) uint8 {
+	// Most errors are a protocol's own, and finding their cause would take memory for each record.
+	if !errors.Is(err, oncelog.ErrInvalid) && !errors.Is(err, oncelog.ErrTooLarge) && !errors.Is(err, wire.ErrNotJSON) {
+		return 0
+	}
 	cause, _ := rejection.CauseOf(err)
 	return uint8(max(slices.Index(reasons, cause.Reason), 0))
 }

@@ -95,6 +95,20 @@ func TestNemesis(t *testing.T) {
 	require.Greater(t, ch.traffic.Count(history.Stored), 100, "the load ran")
 }
 
+// runUntilTwoKinds adds faults to a short run, whose few faults may have been alike, or not possible at their time.
+func (ch *chaos) runUntilTwoKinds(ctx context.Context, t *testing.T) {
+	t.Helper()
+	for round := range uint64(10) {
+		if _, kinds := ch.nemesis.total(); kinds > 1 || ch.nemesis.only != nil {
+			return
+		}
+		require.NoError(t, ch.nemesis.heal(ctx))
+		failing, stop := context.WithTimeout(ctx, 10*time.Second)
+		ch.nemesis.run(failing, ch.seed+1+round)
+		stop()
+	}
+}
+
 // The checks of the history must find stale reads. This test records stale reads as linearizable,
 // while one node is paused and another is cut off.
 func TestStaleReadsAreFound(t *testing.T) {
@@ -233,6 +247,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		}
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
+		ch.runUntilTwoKinds(ctx, t)
 		begin := time.Now()
 		require.NoError(t, ch.nemesis.heal(ctx))
 		ch.healed = time.Since(begin)

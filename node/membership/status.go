@@ -158,7 +158,7 @@ func (a *Answer) recentLists(asked time.Time) ([]oncelog.Rejection, []oncelog.Sl
 	return rejections, slices.DeleteFunc(queries, func(q oncelog.SlowQuery) bool { return q.At.Before(oldest) })
 }
 
-// maxRunningSilence is long enough for a node whose queries use all its CPU time.
+// maxRunningSilence is how long a silent node's queries still count as running. Heavy queries can delay its responses.
 const maxRunningSilence = 10 * time.Second
 
 // askStatus asks a node for its status.

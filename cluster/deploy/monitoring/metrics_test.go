@@ -70,7 +70,7 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 		require.NoError(t, err)
 		unlimited := anEvent("unlimited")
 		unlimited.Limits = oncelog.Limits{"missing": "1"}
-		_, err = n.Client().Publish(t.Context(), unlimited) // this also makes the node catch up
+		_, err = n.Client().Publish(t.Context(), unlimited) // the node catches up to check this
 		require.ErrorIs(t, err, oncelog.ErrInvalid)
 		scraped := scrape(t, n)
 		families := parse(t, scraped)

@@ -23,7 +23,7 @@ func NewAuditCommand(c *console.Console) *cobra.Command {
 		Long: `List who changed meters, schemas, retention rules, consumers, tokens or members,
 or erased events, newest first. This needs the right admin.
 
-Each node keeps the last 100 changes that were made through it. If a token
+Each node keeps up to 100 recent changes that were made through it. If a token
 repeats a change, the node only keeps the latest one. The nodes' output has the
 full record, in the lines with component=audit.`,
 		Example: `  oncelog audit

@@ -39,7 +39,7 @@ var rejectionHints = map[string]string{
 	oncelog.FailedSchema: `The payloads don't match their topic's schema, and the sender's response names the field. ` +
 		`"oncelog audit" shows if someone has changed the schema.`,
 	oncelog.FailedLimits: `The events have a limit on a missing meter, or lack that meter's amount or group. The sender's ` +
-		`response says which. "oncelog audit" shows if someone has removed or changed a meter.`,
+		`response names the cause. "oncelog audit" shows if someone has removed or changed a meter.`,
 	oncelog.FailedGrant: `A balance couldn't count the grants. The sender's response names the fault.`,
 	"invalid_event":     `A field of the event is missing or invalid. The sender's response names it.`,
 	"rate_limited":      `The token has reached its rate, which "oncelog token list" shows. Clients retry later.`,

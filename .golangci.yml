@@ -175,7 +175,7 @@ linters:
           msg: "replicas must not depend on their environment"
         - pattern: ^eval\.(Doubt|MeterPlan\.(SelectToForget|FirstTexts))$
           msg: "advice changes between versions: replicas must not depend on it"
-        - pattern: ^pebble\.(DB|Batch|Writer|Open)$
+        - pattern: ^(pebble|livedb)\.(DB|Batch|Writer|Open)$
           msg: "readers must not write: they get the database as a view.DB"
         - pattern: ^fmt\.Print(|f|ln)$
           msg: "only cmd speaks to standard output"

@@ -204,7 +204,7 @@ func TestContentsThatDoNotBelongTogether(t *testing.T) {
 	} {
 		disk := stop.copy()
 		s := openStore(t, disk)
-		require.NoError(t, tamper(s.gen.db), name)
+		require.NoError(t, tamper(s.gen.db.DB), name)
 		require.NoError(t, s.gen.db.Flush(), name)
 		if err := s.Close(); err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt, name)

@@ -55,9 +55,9 @@ func (t *txn) lookUpSought() error {
 // keySource is the database of a transaction, as a [dedup.Source].
 type keySource struct{ *txn }
 
-// Pebble implements [dedup.Source].
+// Pebble implements [dedup.Source]. Only transactions write dedup keys, so no write in progress can hide one.
 func (k keySource) Pebble() (*pebble.DB, string, *dedup.Files) {
-	return k.gen.db, k.gen.dir, k.gen.files
+	return k.gen.db.DB, k.gen.dir, k.gen.files
 }
 
 // DurableIndex implements [dedup.Source].

@@ -213,7 +213,7 @@ func TestHaltedWhileItCloses(t *testing.T) {
 		<-syncing
 		s.stopBackground()
 		time.AfterFunc(10*time.Millisecond, func() { close(closing) })
-		require.ErrorContains(t, s.closeDB(s.gen.db), "MANIFEST sync failed")
+		require.ErrorContains(t, s.closeDB(s.gen.db.DB), "MANIFEST sync failed")
 	})
 }
 

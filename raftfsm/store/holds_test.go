@@ -118,7 +118,7 @@ func TestVerifyFindsDamagedHolds(t *testing.T) {
 				_, err := verifyDatabase(s.gen.db, true)
 				require.NoError(t, err)
 				_, err = iterate(s.gen.db, layout.KeysOf(kind), func(it *pebble.Iterator) (bool, error) {
-					return it.First(), damage(s.gen.db, slices.Clone(it.Key()), slices.Clone(it.Value()))
+					return it.First(), damage(s.gen.db.DB, slices.Clone(it.Key()), slices.Clone(it.Value()))
 				})
 				require.NoError(t, err)
 				_, err = verifyDatabase(s.gen.db, false)

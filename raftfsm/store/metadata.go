@@ -33,7 +33,7 @@ func (s *Store) Metadata() (map[string][]byte, error) {
 	return readMetadata(gen.db)
 }
 
-func readMetadata(db *pebble.DB) (map[string][]byte, error) {
+func readMetadata(db pebble.Reader) (map[string][]byte, error) {
 	return iterate(db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
 		entries := make(map[string][]byte)
 		for _, prefix := range [][]byte{{kindMeta, metaHidden}, {kindMeta, metaSkipped}, namedKey("")} {
@@ -52,7 +52,7 @@ func readMetadata(db *pebble.DB) (map[string][]byte, error) {
 	})
 }
 
-func readMeta(db *pebble.DB, name string) ([]byte, error) {
+func readMeta(db pebble.Reader, name string) ([]byte, error) {
 	value, err := getIfAny(db, metaKey(name))
 	if err != nil {
 		return nil, fmt.Errorf("metadata %q: %w", name, err)

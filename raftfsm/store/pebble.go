@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/livedb"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -86,6 +87,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: s.noteBackgroundError,
 		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(view.Corruption(i)) },
+		FlushBegin:      gen.db.NoteFlushBegin,
 		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
 		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
 		TableDeleted: func(pebble.TableDeleteInfo) { gen.files.NoteChange() },
@@ -258,7 +260,7 @@ func iterate[T any](db pebble.Reader, o *pebble.IterOptions, read func(*pebble.I
 type generation struct {
 	number uint64
 	dir    string
-	db     *pebble.DB
+	db     *livedb.DB
 	// blocks is what readers get of db, and owner keeps it up to date.
 	blocks *view.DB
 	owner  view.Owner
@@ -311,10 +313,11 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	if gen.rows.Filter, err = offheap.NewFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
 	}
+	gen.db = &livedb.DB{Failed: s.failed}
 	o := s.writableOptions(gen)
 	gen.files = dedup.NewFiles(o.FS, s.opts.keyFiles())
 	o.FS = gen.files
-	if gen.db, err = s.openPebble(dir, o); err != nil {
+	if gen.db.DB, err = s.openPebble(dir, o); err != nil {
 		gen.rows.Free()
 		return nil, summary{}, err
 	}

@@ -70,7 +70,7 @@ func TestEventsThatAnEarlierVersionRemovedHappenedBeforeTheyArrived(t *testing.T
 		s := openStore(t, vfs.NewMem())
 		apply(t, s, 1, inMonths("usage", 3, 4, 9, 10)...)
 		trim(t, s, "usage", Keep{Events: 2})
-		require.NoError(t, forget(s.gen.db))
+		require.NoError(t, forget(s.gen.db.DB))
 		require.Equal(t, []int{1, 2, 3, 4, 5, 6, 7, 8}, lackingMonths(t, s, oncelog.Query{}), name)
 		trim(t, s, "usage", Keep{Events: 1})
 		require.Equal(t, []int{1, 2, 3, 4, 5, 6, 7, 8, 9}, lackingMonths(t, s, oncelog.Query{}), name)

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/livedb"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -426,7 +427,7 @@ func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
 	require.NoError(t, err)
 	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
-	require.ErrorIs(t, (&generation{db: db}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
+	require.ErrorIs(t, (&generation{db: &livedb.DB{DB: db}}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
 	require.NoError(t, db.Close())
 }
 

@@ -65,7 +65,7 @@ func (f *rowFilter) noteMiss() {
 }
 
 // keepFilled fills the filter after each start, until ctx ends.
-func (f *rowFilter) keepFilled(ctx context.Context, db *pebble.DB) error {
+func (f *rowFilter) keepFilled(ctx context.Context, db pebble.Reader) error {
 	for {
 		if err := f.fill(ctx, db); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (f *rowFilter) keepFilled(ctx context.Context, db *pebble.DB) error {
 }
 
 // fill adds the stored rows. Commits add whatever is stored in the meantime and afterwards.
-func (f *rowFilter) fill(ctx context.Context, db *pebble.DB) (err error) {
+func (f *rowFilter) fill(ctx context.Context, db pebble.Reader) (err error) {
 	from := []byte{kindRow}
 	for paid := int64(0); from != nil; paid += fillMisses {
 		for f.misses.Load() < paid && ctx.Err() == nil {
@@ -103,7 +103,7 @@ func (f *rowFilter) fill(ctx context.Context, db *pebble.DB) (err error) {
 
 // fillSome adds up to fillRows rows. It returns the key at which to continue, or nil at the end. Each call has
 // its own iterator, because a waiting one would keep old tables, and so hold up purges.
-func (f *rowFilter) fillSome(db *pebble.DB, from []byte) (next []byte, err error) {
+func (f *rowFilter) fillSome(db pebble.Reader, from []byte) (next []byte, err error) {
 	rest := &pebble.IterOptions{LowerBound: from, UpperBound: layout.KeyAfter(kindRow)}
 	return iterate(db, rest, func(it *pebble.Iterator) ([]byte, error) {
 		rows := 0

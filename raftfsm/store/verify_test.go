@@ -116,7 +116,7 @@ func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 		publish(t, s, two)
 		_, err := verifyDatabase(s.gen.db, false)
 		require.NoError(t, err)
-		require.NoError(t, tamper(s.gen.db))
+		require.NoError(t, tamper(s.gen.db.DB))
 		_, err = verifyDatabase(s.gen.db, false)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, name)
 

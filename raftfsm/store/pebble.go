@@ -313,7 +313,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	if gen.rows.Filter, err = offheap.NewFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
 	}
-	gen.db = &livedb.DB{Failed: s.failed}
+	gen.db = &livedb.DB{Failed: s.failed, Failure: s.checkFailed}
 	o := s.writableOptions(gen)
 	gen.files = dedup.NewFiles(o.FS, s.opts.keyFiles())
 	o.FS = gen.files

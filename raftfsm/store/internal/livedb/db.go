@@ -10,10 +10,12 @@
 //	after the flush               v3, v1    2               v1
 //	after write 3                 v3, v1    3               v3
 //
-// Reads therefore wait for a write if a flush has begun during it. They wait for no other write.
+// Reads therefore wait for a write if a flush has begun during it. That is rare, and only takes long if the write itself
+// waits for the disk.
 package livedb
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -22,15 +24,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ErrAbandoned is the error of a read that would have to wait for a write that may never end.
-var ErrAbandoned = errors.New("the database failed during a write")
-
 // DB is a database whose Get and NewIter see every write that has returned. It's safe for concurrent use.
-// Only write keys with the methods that this package declares, and never with a batch's Commit.
+// Only read and write keys with the methods that this package declares: never through a snapshot or a batch's Commit.
 type DB struct {
 	*pebble.DB
-	// Failed must be closed if a write may never end. It may be nil.
-	Failed <-chan struct{}
+	// Failed must be closed if a write may never end. Reads that would wait for it then return the error from Failure.
+	Failed  <-chan struct{}
+	Failure func() error
 
 	// writeMu allows one write at a time, which is current. Pebble makes writes visible in order anyway.
 	writeMu sync.Mutex
@@ -88,8 +88,13 @@ func (db *DB) Get(key []byte) ([]byte, io.Closer, error) {
 
 // NewIter is [pebble.DB.NewIter]. An iterator keeps the state that it starts with, so it never waits afterwards.
 func (db *DB) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
+	return db.NewIterWithContext(context.Background(), o)
+}
+
+// NewIterWithContext is [pebble.DB.NewIterWithContext].
+func (db *DB) NewIterWithContext(ctx context.Context, o *pebble.IterOptions) (*pebble.Iterator, error) {
 	it, _, err := read(db, func() (*pebble.Iterator, io.Closer, error) {
-		it, err := db.DB.NewIter(o)
+		it, err := db.DB.NewIterWithContext(ctx, o)
 		return it, it, err
 	})
 	return it, err
@@ -127,6 +132,6 @@ func (db *DB) await(w *write) error {
 	case <-w.done:
 		return nil
 	case <-db.Failed:
-		return ErrAbandoned
+		return db.Failure()
 	}
 }

@@ -1,6 +1,7 @@
 package livedb
 
 import (
+	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -118,9 +119,10 @@ func TestAFailureEndsTheWait(t *testing.T) {
 		db := open(t)
 		failed := make(chan struct{})
 		db.Failed = failed
+		db.Failure = func() error { return errors.New("the disk is full") }
 		finish := overtakeWrite(t, db)
 		defer finish()
 		close(failed)
-		assert.Equal(t, ErrAbandoned.Error(), get(db))
+		assert.Equal(t, "the disk is full", get(db))
 	})
 }

@@ -141,6 +141,8 @@ CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
 	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
 # The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
 RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store $(CONCURRENT)
+# By default, the detector maps new shadow memory for each large allocation, which doubles the page faults.
+RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
 .PHONY: race race-all
 race: export TMPDIR ?= $(FAST_TMPDIR)
@@ -148,8 +150,7 @@ race: ## the tests of the packages with goroutines or locks, with the race detec
 race-all: RACE += $(IN_ONE_PROCESS)
 race-all: ## the same for all tests that run in one process, including the acceptance tests
 race race-all:
-	CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0" \
-		$(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
+	CGO_ENABLED=1 GORACE="$(RACE_OPTIONS)" $(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
 
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build

@@ -178,7 +178,7 @@ func TestCrashWithoutFlushIsAPrefix(t *testing.T) {
 // TestAFullMemtableEndsBetweenTransactions checks that a flush never splits a transaction: after a
 // crash right after the flush, the counters still match the events.
 func TestAFullMemtableEndsBetweenTransactions(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const flushes = 12
 	disk := vfs.NewCrashableMem()

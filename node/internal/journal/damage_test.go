@@ -59,7 +59,7 @@ func (c crashed) requireNoticed(t *testing.T, m *machine, evidence string) []*ra
 
 // ONCELOG_DAMAGE=all flips every bit instead of a sample.
 func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c := newCrashed(t)
 	whole := c.file()

@@ -170,7 +170,7 @@ func (s *simulation) requireRecovers(m *machine, when string, depth int) {
 // must then be exactly the one before or after the operation in progress: nothing that was acknowledged is
 // lost, and nothing that was dropped returns.
 func TestPowerLossAtEachStep(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	seen := make(map[string]bool)
 	for seed := range uint64(6) {
@@ -213,6 +213,7 @@ func TestPowerLossAtEachStep(t *testing.T) {
 
 // One step fails. The node then stops, and Raft may try another write before that.
 func TestAFailedStepLosesNothing(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	broken := errors.New("input/output error")
 	for seed := range uint64(300) {

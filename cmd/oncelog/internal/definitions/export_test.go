@@ -15,11 +15,13 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 var seeds = flag.Uint64("seeds", 4, "how many random clusters to copy")
 
 func TestAnExportRebuildsARandomCluster(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

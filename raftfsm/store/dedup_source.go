@@ -55,7 +55,7 @@ func (t *txn) lookUpSought() error {
 // keySource is the database of a transaction, as a [dedup.Source].
 type keySource struct{ *txn }
 
-// Pebble implements [dedup.Source]. Only transactions write dedup keys, so no write in progress can hide one.
+// Pebble implements [dedup.Source]. It bypasses package livedb, because only this goroutine writes dedup keys.
 func (k keySource) Pebble() (*pebble.DB, string, *dedup.Files) {
 	return k.gen.db.DB, k.gen.dir, k.gen.files
 }

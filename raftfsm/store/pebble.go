@@ -317,7 +317,8 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	o := s.writableOptions(gen)
 	gen.files = dedup.NewFiles(o.FS, s.opts.keyFiles())
 	o.FS = gen.files
-	if gen.db.DB, err = s.openPebble(dir, o); err != nil {
+	gen.db.DB, err = s.openPebble(dir, o)
+	if err != nil {
 		gen.rows.Free()
 		return nil, summary{}, err
 	}

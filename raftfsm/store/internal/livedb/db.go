@@ -32,8 +32,9 @@ type DB struct {
 	Failed  <-chan struct{}
 	Failure func() error
 
-	// writeMu allows one write at a time, which is current. Pebble makes writes visible in order anyway.
+	// writeMu allows one write at a time. Pebble makes writes visible in order anyway.
 	writeMu sync.Mutex
+	// current is the write in progress, or nil.
 	current atomic.Pointer[write]
 	// overtaken is the last write during which a flush began, or nil.
 	overtaken atomic.Pointer[write]
@@ -113,10 +114,13 @@ func read[T any](db *DB, open func() (T, io.Closer, error)) (T, io.Closer, error
 		if db.overtaken.Load() == overtaken {
 			return result, closer, err
 		}
-		if err == nil {
-			err = closer.Close()
+		if errors.Is(err, pebble.ErrNotFound) {
+			continue // the flush may only have hidden the key
 		}
-		if err != nil && !errors.Is(err, pebble.ErrNotFound) {
+		if err != nil {
+			return none, nil, err
+		}
+		if err := closer.Close(); err != nil {
 			return none, nil, err
 		}
 	}

@@ -8,23 +8,23 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 )
 
-// leaderInterval is the time between two reads of a leaderWatch, and so the precision of a pause.
+// leaderInterval is the time between two reads of a leaderWatch.
 const leaderInterval = 20 * time.Millisecond
 
 // leaderWatch notices changes of leader, with linearizable reads. Like a write, such a read needs a leader
-// and a majority. So the time between two reads that succeed is the pause, even if nobody publishes.
+// and a majority. So a pause lies between two reads that succeed, even if nobody publishes.
 type leaderWatch struct {
 	// changed has a value while take would return something.
 	changed chan struct{}
 	asking  sync.WaitGroup
 
-	// mu guards the fields below. leader, term and worked describe the last read that succeeded.
-	mu      sync.Mutex
-	leader  string
-	term    uint64
+	// mu guards the fields below. leader and term describe the last read that succeeded.
+	mu     sync.Mutex
+	leader string
+	term   uint64
+	// worked is the latest time at which that leader is known to have worked.
 	worked  time.Time
 	changes []string
 }
@@ -53,10 +53,16 @@ func watchLeaders(ctx context.Context, nodes []*cluster.Node) *leaderWatch {
 func (w *leaderWatch) wait() { w.asking.Wait() }
 
 func (w *leaderWatch) ask(ctx context.Context, n *cluster.Node) {
+	begun := time.Now()
 	stats, err := n.Client().Stats(ctx, oncelog.Linearizable)
 	if err != nil || stats.Leader == "" {
 		return
 	}
+	w.record(stats, begun)
+}
+
+// record notes a read that has just succeeded.
+func (w *leaderWatch) record(stats oncelog.Stats, begun time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if stats.Term < w.term { // a late response, for example from a node that was frozen
@@ -64,6 +70,7 @@ func (w *leaderWatch) ask(ctx context.Context, n *cluster.Node) {
 	}
 	if stats.Term > w.term || stats.Leader != w.leader {
 		w.changes = append(w.changes, leaderChange(w.leader, stats.Leader, time.Since(w.worked)))
+		w.worked = time.Now() // so that the next pause doesn't include this one
 		select {
 		case w.changed <- struct{}{}:
 		default:
@@ -71,7 +78,10 @@ func (w *leaderWatch) ask(ctx context.Context, n *cluster.Node) {
 	}
 	w.leader = stats.Leader
 	w.term = stats.Term
-	w.worked = time.Now()
+	// A slow node's response can arrive long after the leader has stepped down, and would hide the pause.
+	if begun.After(w.worked) {
+		w.worked = begun
+	}
 }
 
 // take returns a sentence for each change since the last call.
@@ -91,9 +101,8 @@ func leaderChange(from, to string, pause time.Duration) string {
 	if from == "" {
 		return to + " leads"
 	}
-	milliseconds := console.Number(pause.Milliseconds())
 	if from == to {
-		return fmt.Sprintf("%s leads again; the whole cluster paused for %s ms", to, milliseconds)
+		return fmt.Sprintf("%s leads again; the whole cluster paused for %s", to, millis(pause))
 	}
-	return fmt.Sprintf("%s leads instead of %s; the whole cluster paused for %s ms", to, from, milliseconds)
+	return fmt.Sprintf("%s leads instead of %s; the whole cluster paused for %s", to, from, millis(pause))
 }

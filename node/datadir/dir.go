@@ -34,6 +34,8 @@ const lockFile = "lock"
 
 // Dir is an open data directory. It holds the directory's lock until Close.
 type Dir struct {
+	_ [0]func() // keeps Dir incomparable, so that it can get fields of any type
+
 	path string
 	lock *os.File
 

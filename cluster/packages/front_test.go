@@ -56,6 +56,11 @@ func newFront(t *testing.T, targets []string) *front {
 		require.NoError(t, err)
 		node := httputil.NewSingleHostReverseProxy(address)
 		node.Transport, node.ErrorLog = transport, log.New(io.Discard, "", 0)
+		// Only a fault may say that a node is slow, although one can really be slow on a busy machine.
+		node.ModifyResponse = func(r *http.Response) error {
+			r.Header.Del("Oncelog-Slow")
+			return nil
+		}
 		// The client of a scenario that has ended may still be retrying. It must not reach this proxy, where
 		// it would use up faults and add attempts.
 		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", testenv.OwnAddr())

@@ -29,7 +29,7 @@ func startForPage(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	browsertest.Chromium(t)
 	o.Timeout, o.Dir = patience, t.TempDir()
-	if o.Nodes > 1 {
+	if o.Nodes != 1 { // The default is three.
 		o.RaftProfile = node.RaftSlow // A browser uses enough CPU time to cause an election.
 	}
 	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), o)

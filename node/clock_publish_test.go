@@ -86,8 +86,13 @@ func (s *skewed) expireKeysUpTo(horizon time.Time) {
 				continue
 			}
 			later := raftfsm.NewTimeCheckpoint(n.group.Tick()+uint64(time.Hour.Milliseconds()), n.group.Store.LastID())
-			_, _ = n.asCluster().Propose(s.t.Context(), later)
-			_ = n.keys.Work(s.t.Context())
+			if _, err := n.asCluster().Propose(s.t.Context(), later); err != nil {
+				continue
+			}
+			// Unless the era has ended, the next event would join it, and delay the expiry of its keys.
+			if err := n.keys.Work(s.t.Context()); err != nil {
+				continue
+			}
 			_, _ = n.Publish(s.t.Context(), usageAt(s.right.now(), s.id(), "acme", 0)) // so that the rule removes the others
 			_ = n.retention.Work(s.t.Context())
 		}

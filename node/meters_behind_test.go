@@ -48,12 +48,18 @@ func TestAFollowerThatIsBehindChecksLimitsUnlessItLacksAChange(t *testing.T) {
 	_, err = leader.Publish(ctx, usageEvent("unseen", "acme", 60, ""))
 	require.NoError(t, err)
 	// On a slow machine, the leader's response can be too old. The check then waits, and is retried.
+	const attemptTime = 5 * time.Second
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		ctx, cancel := context.WithTimeout(ctx, attemptTime)
+		defer cancel()
 		_, err := follower.Publish(ctx, usageEvent("too much", "acme", 60, "100"))
 		require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	}, time.Minute, time.Millisecond)
+	fits := usageHold("fits", "acme", 40, "100")
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		_, err := follower.Hold(ctx, usageHold("fits", "acme", 40, "100"))
+		ctx, cancel := context.WithTimeout(ctx, attemptTime)
+		defer cancel()
+		_, err := follower.Hold(ctx, fits)
 		require.NoError(t, err)
 	}, time.Minute, time.Millisecond)
 

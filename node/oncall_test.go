@@ -458,7 +458,8 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 	require.Equal(t, "192.0.2.1", audit.Changes[0].From)
 	w.requireNoTrace("alice")
 
-	// A directory in its way keeps the file from being replaced.
+	// A directory in its way keeps the file from being replaced. The node would stop if it still had to record itself.
+	awaitRecorded(t, w.Node)
 	obstacle := filepath.Join(w.config.DataDir, datadir.IdentityFile+".new")
 	require.NoError(t, os.MkdirAll(filepath.Join(obstacle, "full"), 0o700))
 	for i := range 120 {

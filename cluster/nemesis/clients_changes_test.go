@@ -24,13 +24,8 @@ import (
 func (w *wallets) change(ctx context.Context) {
 	p, m := w.payer(payers+1), history.RevisedWallet
 	for n := 1; n < oncelog.MaxMeterRevisions && sleep.For(ctx, max(300*time.Millisecond, p.Now()/12)); n++ {
-		// Each revision has its fields in other slots.
-		c := oncelog.MeterChange{
-			Topics: m.Topics, Where: []string{fmt.Sprint("!absent", n), "day>=0", "customer"}[:1+n%3],
-			Aliases: slices.Insert(slices.Clone(m.Aliases), n%2, "amount=price"), Protected: new(true),
-		}
 		request, cancel := context.WithTimeout(ctx, meterTimeout)
-		switch _, err := p.node().Client().ChangeMeter(request, m.Name, c); {
+		switch _, err := p.node().Client().ChangeMeter(request, m.Name, nthChange(n)); {
 		case err == nil:
 			w.isRevised.Store(true)
 			if err := p.node().Client().RemoveMeter(request, m.Name); err == nil {
@@ -43,6 +38,27 @@ func (w *wallets) change(ctx context.Context) {
 		}
 		cancel()
 	}
+}
+
+// nthChange returns a change of the balance. Each revision has its fields in other slots.
+func nthChange(n int) oncelog.MeterChange {
+	m := history.RevisedWallet
+	return oncelog.MeterChange{
+		Topics: m.Topics, Where: []string{fmt.Sprint("!absent", n), "day>=0", "customer"}[:1+n%3],
+		Aliases: slices.Insert(slices.Clone(m.Aliases), n%2, "amount=price"), Protected: new(true),
+	}
+}
+
+// finishChange makes one change if faults have hit all attempts, which can happen in a short run.
+func (w *wallets) finishChange(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	if isMixed() || w.isRevised.Load() {
+		return
+	}
+	require.NoError(t, c.Await(t.Context(), "a change of the balance", func(ctx context.Context) error {
+		_, err := c.Alive()[0].Client().ChangeMeter(ctx, history.RevisedWallet.Name, nthChange(1))
+		return err
+	}))
 }
 
 // requireRevised checks that the balance has changed, and that some histories lead to their rows.

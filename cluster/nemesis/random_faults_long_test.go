@@ -254,6 +254,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 	})
 	ch.shipper.finish(t, ch.cluster)
 	ch.wallets.finish(t, ch.cluster)
+	ch.wallets.finishChange(t, ch.cluster)
 }
 
 // underLoad calls during while the clients send requests. It returns after all requests have a

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,6 +47,18 @@ func requireNoFilters(t *testing.T, c *cluster.Cluster) {
 		}))
 	}
 	require.Len(t, c.Alive(), len(c.Nodes()))
+}
+
+// awaitHeldBackBy requires that a request gets 503 because of an older node. The error can name an upgraded node at
+// first, until that node has responded in time with its new version.
+func awaitHeldBackBy(t *testing.T, c *cluster.Cluster, older *cluster.Node, request func(context.Context) error) {
+	t.Helper()
+	require.NoError(t, c.Await(t.Context(), "an error that names "+older.Name(), func(context.Context) error {
+		if detail := awaitNotReady(t, c, request).Detail; !strings.Contains(detail, older.Name()) {
+			return errors.New(detail)
+		}
+		return nil
+	}))
 }
 
 // awaitNotReady requires that a request gets 503 because the cluster isn't ready for it.

@@ -59,7 +59,10 @@ func TestALeaderThatCannotReachAFollowerHandsOver(t *testing.T) {
 		}
 		return nil
 	}))
-	stats, err := rig.Stats(ctx, follower, oncelog.Linearizable)
-	require.NoError(t, err)
+	var stats oncelog.Stats
+	require.NoError(t, c.Await(ctx, "n2 to serve a read", func(ctx context.Context) (err error) {
+		stats, err = rig.Stats(ctx, follower, oncelog.Linearizable)
+		return err
+	}))
 	require.EqualValues(t, 3, stats.Unique)
 }

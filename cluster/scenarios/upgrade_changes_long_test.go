@@ -61,14 +61,21 @@ func TestOnlyAChangeOfAMeterPreventsGoingBack(t *testing.T) {
 	require.ErrorIs(t, createWithAliases(ctx, "other"), errors.ErrUnsupported)
 
 	restartWith(t, c, this, c.Nodes()[:2]...)
-	require.Contains(t, awaitNotReady(t, c, revise).Detail, last.Name())
-	require.Contains(t, awaitNotReady(t, c, func(ctx context.Context) error { return createWithAliases(ctx, "other") }).Detail, last.Name())
+	awaitHeldBackBy(t, c, last, revise)
+	awaitHeldBackBy(t, c, last, func(ctx context.Context) error { return createWithAliases(ctx, "other") })
 
 	restartWith(t, c, this, last)
 	mustRun(create)
 	require.NoError(t, change(ctx, oncelog.MeterChange{Topics: []string{"usage"}, Where: []string{}, Protected: new(false)}))
 	require.ErrorIs(t, change(ctx, oncelog.MeterChange{Topics: []string{"batch"}, Protected: new(true)}), oncelog.ErrInvalid)
-	require.ErrorIs(t, createWithAliases(ctx, "wallet"), oncelog.ErrFixed)
+	var rejection error
+	require.NoError(t, c.Await(ctx, "the last node's new version to be known", func(ctx context.Context) error {
+		if rejection = createWithAliases(ctx, "wallet"); errors.Is(rejection, oncelog.ErrNotReady) {
+			return rejection
+		}
+		return nil
+	}))
+	require.ErrorIs(t, rejection, oncelog.ErrFixed)
 	restartWith(t, c, earlier, c.Nodes()...)
 	requireRestoredBy(earlier) // it replays each entry, so none has the new kind
 

@@ -59,7 +59,7 @@ func TestSeveralFunctionsAndExpiryWaitForTheLastNodesUpgrade(t *testing.T) {
 	upgrade(first)
 	upgrade(c.Nodes()[1])
 	for _, request := range requests {
-		require.Contains(t, awaitNotReady(t, c, request).Detail, c.Nodes()[2].Name())
+		awaitHeldBackBy(t, c, c.Nodes()[2], request)
 	}
 	requireSameVerdict(t, c, this, earlier)
 	upgrade(c.Nodes()[2])

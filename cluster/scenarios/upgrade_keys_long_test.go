@@ -59,8 +59,8 @@ func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	thresholds.Total = []string{"100"}
 	rule.KeepKeys = time.Hour
 	replace(earlier, last)
-	require.Contains(t, awaitNotReady(t, c, setRule).Detail, last.Name())
-	require.Contains(t, awaitNotReady(t, c, setThresholds).Detail, last.Name())
+	awaitHeldBackBy(t, c, last, setRule)
+	awaitHeldBackBy(t, c, last, setThresholds)
 	replace(earlier, c.Nodes()[:2]...)
 	require.ErrorIs(t, setThresholds(ctx), errors.ErrUnsupported)
 	require.ErrorContains(t, setThresholds(ctx), "give a meter thresholds")

@@ -60,7 +60,7 @@ func TestOnlyTheNewRulesOfNoticesPreventGoingBack(t *testing.T) {
 	requireNotices(1, this, earlier)
 
 	restartWith(t, c, this, c.Nodes()[:2]...)
-	require.Contains(t, awaitNotReady(t, c, askForNewRules).Detail, last.Name())
+	awaitHeldBackBy(t, c, last, askForNewRules)
 	require.Contains(t, thresholds("--notices", "billing", "--balance", "6"), hint)
 	requireNotices(2, this, earlier)
 

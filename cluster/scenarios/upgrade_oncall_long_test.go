@@ -3,6 +3,7 @@
 package scenarios
 
 import (
+	"context"
 	"errors"
 	"os/exec"
 	"regexp"
@@ -12,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
@@ -23,8 +23,8 @@ func TestTheStatusAndTheAuditWorkWithOlderAndDeadNodes(t *testing.T) {
 	t.Parallel()
 	this, earlier, c, ctx := nodetest.Program(t), releases.Last.Build(t), rig.Processes(t), t.Context()
 	n1, n2, old := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
-	run := func(program, command string, n *cluster.Node) string {
-		said, err := exec.CommandContext(ctx, program, command, "--targets", old.URL()+","+n.URL()).CombinedOutput()
+	audit := func() string {
+		said, err := exec.CommandContext(ctx, this, "audit", "--targets", old.URL()+","+n1.URL()).CombinedOutput()
 		require.NoError(t, err, "%s", said)
 		return string(said)
 	}
@@ -56,13 +56,15 @@ func TestTheStatusAndTheAuditWorkWithOlderAndDeadNodes(t *testing.T) {
 		testenv.Eventually(t, func() bool { return regexp.MustCompile(listed).MatchString(status()) }, rig.Patience, 100*time.Millisecond)
 	}
 	awaitListed()
-	run(earlier, "status", n1)
+	require.NoError(t, c.Await(ctx, "the older program's status", func(ctx context.Context) error {
+		return exec.CommandContext(ctx, earlier, "status", "--targets", old.URL()+","+n1.URL()).Run() // it fails during an election
+	}))
 	_, err = old.Client().Audit(ctx)
 	require.ErrorIs(t, err, errors.ErrUnsupported)
 
 	const both = `n2 +anybody +\S+ +retention removed: logs\n.* n1 +anybody +\S+ +meter created: wallet\n\nChanges made through n3 are`
 	awaitAudit := func(pattern string) {
-		testenv.Eventually(t, func() bool { return regexp.MustCompile(pattern).MatchString(run(this, "audit", n1)) }, rig.Patience, 100*time.Millisecond)
+		testenv.Eventually(t, func() bool { return regexp.MustCompile(pattern).MatchString(audit()) }, rig.Patience, 100*time.Millisecond)
 	}
 	awaitAudit(both)
 	require.NoError(t, n2.Kill())

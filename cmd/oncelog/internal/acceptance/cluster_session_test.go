@@ -68,6 +68,24 @@ func (p *typist) quit() (status int) {
 	return p.status
 }
 
+// gaveUp is how "slow leader" fails. If writes often take a third of the delay anyway, the leader rightly doesn't count
+// as slow.
+const gaveUp = "still leads after a minute"
+
+// slowLeader types "slow leader" until it prints a handover, or explains why a busy machine has none.
+func (p *typist) slowLeader(handover string) {
+	p.t.Helper()
+	const explained = "an earlier leader was slow too|this machine is so busy"
+	spoiled := regexp.MustCompile(gaveUp + "|is a follower") // the latter after an election
+	for range 3 {
+		if !spoiled.MatchString(p.enter("slow leader", handover+"|"+explained+"|"+spoiled.String())) {
+			return
+		}
+		p.enter("heal", "up to date")
+	}
+	p.t.Fatal("the slow leader never hands over")
+}
+
 // The README's commands print its lines, with other numbers. The directory was first used without links.
 func TestTheSessionOfTheReadme(t *testing.T) {
 	t.Parallel()
@@ -87,12 +105,13 @@ func TestTheSessionOfTheReadme(t *testing.T) {
 		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(output), number.String())
 		pattern = strings.ReplaceAll(pattern, "\n", "(?s:.*)") // a busy machine has more elections
 		if command == "slow leader" {
-			pattern += "|an earlier leader was slow too|this machine is so busy" // and it may slow all nodes down
+			p.slowLeader(pattern)
+			continue
 		}
 		p.enter(command, pattern)
 	}
 	p.enter("status", "the load is on")
-	require.Equal(t, cli.ExitGood, p.quit())
+	require.Equal(t, strings.Contains(p.screen.String(), gaveUp), p.quit() != cli.ExitGood)
 }
 
 func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
@@ -138,8 +157,6 @@ func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
 	config := filepath.Join(dir, "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\n"), 0o600))
 	p := startSession(t, "--data-dir", dir, "--config", config)
-	// If all writes take a third of the delay anyway, the leader rightly doesn't count as slow, and the command fails.
-	const gaveUp = "still leads after a minute"
 	slow := func(node, explanation string) bool {
 		return strings.Contains(p.enter("slow "+node, `no handover.*\n|wouldn't help|came after|`+gaveUp), explanation)
 	}

@@ -114,6 +114,7 @@ func requirePrinted(t *testing.T, dir string, environment []string, commands, wa
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", commands)
 		cmd.Dir, cmd.Env = dir, environment
 		printed, err := cmd.CombinedOutput()
+		printed = endedWait.ReplaceAll(printed, nil)
 		if err == nil && slices.Equal(strings.Fields(want), strings.Fields(string(printed))) {
 			return
 		}

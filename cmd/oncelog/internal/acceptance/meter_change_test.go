@@ -79,7 +79,7 @@ the meter wallet is protected against removal
 		assert.Contains(t, run(cli.ExitUsage, "meter create costs -t usage --sum usd --alias "+alias).err, "--alias ")
 	}
 	created := run(cli.ExitGood, "meter create costs -t usage --sum usd --alias usd=cost")
-	require.Regexp(t, `^warning: a negative amount in cost lowers the total.*\n$`, created.err)
+	require.Regexp(t, `^(examined .*\n)*warning: a negative amount in cost lowers the total.*\n(examined .*\n)*$`, created.err)
 	require.Equal(t, "count,sum(usd)\n1,5\n", run(cli.ExitGood, "meter show costs -o csv").out)
 	created = run(cli.ExitGood, "meter create small -t usage --sum usd --alias usd=cost --where cost<9")
 	require.Contains(t, created.err, `"cost<9" ignores aliases, so an event with only usd can be free`)

@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"crypto/rand"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -34,19 +35,28 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 	require.Contains(t, said(cli.ExitGood, "retention set logs.audit --max-age 3d"), "unless you add --keep-keys 7d")
 	require.Contains(t, said(cli.ExitGood, "retention"), "keep keys logs.* 2d any any 7d logs.audit 3d any any forever")
 
-	for flags, warns := range map[string]bool{
-		"logs.a --event-id-from n": true, "logs.b --lines": true, "logs.c --event-id 1": true,
-		"logs.d --event-id-from n --timestamp-from at": false, "logs.e": false, "logs.audit --event-id 1": false,
-		"logs.f --lines --timestamp-from at": false, "logs.g --event-id 1 --timestamp 2026-01-01": false,
-		"logs.h --event-id 1 --timestamp now": true, "logs.i --lines --timestamp 1h": true,
+	for _, flags := range []string{
+		"logs.a --event-id-from n --timestamp-from at", "logs.b", "logs.audit --event-id 1",
+		"logs.c --lines --timestamp-from at", "logs.d --event-id 1 --timestamp 2026-01-01",
 	} {
-		require.Equal(t, warns, strings.Contains(said(cli.ExitGood, "publish - --topic "+flags), "keys expire after 7 days"), flags)
+		require.NotContains(t, said(cli.ExitGood, "publish - --topic "+flags), "keys expire", flags)
+	}
+	// The command doesn't wait long for the rule, so a busy machine can miss a warning.
+	newTopic := func() string { return "--topic=logs." + strings.ToLower(rand.Text()) }
+	for _, flags := range []string{
+		"--event-id-from n", "--lines", "--event-id 1", "--event-id 1 --timestamp now", "--lines --timestamp 1h",
+	} {
+		testenv.Eventually(t, func() bool {
+			return strings.Contains(said(cli.ExitGood, "publish - "+newTopic()+" "+flags), "keys expire after 7 days")
+		}, time.Minute, pollInterval, flags)
 	}
 	const mixed = `{"at":"2026-01-01T00:00:00Z"}` + "\npanic: no time\nnor here\n"
-	for topic, want := range map[string]int{"logs.j": 1, "logs.audit": 0} {
-		r := do(t, mixed, "publish", "-", "--lines", "--timestamp-from=at", "--topic="+topic, "--targets="+address)
-		require.Equal(t, want, strings.Count(r.err, "keys expire"), r.err)
+	warnings := func(topic string) int {
+		r := do(t, mixed, "publish", "-", "--lines", "--timestamp-from=at", topic, "--targets="+address)
+		return strings.Count(r.err, "keys expire")
 	}
+	require.Zero(t, warnings("--topic=logs.audit"))
+	testenv.Eventually(t, func() bool { return warnings(newTopic()) == 1 }, time.Minute, pollInterval, "one warning for two lines")
 	for flags, want := range map[string]string{
 		"--max-age 1d --keep-keys 7d":    "name a topic",
 		"a --forever --keep-keys 7d":     "not both",

@@ -54,7 +54,7 @@
 //   - [oncelog.ErrOutcomeUnknown]: the event may be stored. Publish the same event again to find out.
 //   - [oncelog.ErrUnauthorized] and [oncelog.ErrForbidden]: the token is missing or invalid, or
 //     doesn't allow the request.
-//   - [oncelog.ErrUnavailable]: no node responded to a read in time.
+//   - [oncelog.ErrUnavailable]: no node could serve a read in time.
 //
 // If a publication returns any error other than an [oncelog.ErrOutcomeUnknown], the event isn't
 // stored. [Retryable] reports whether the same call may succeed later. [errors.As] finds a

@@ -59,7 +59,8 @@ func publishError(last error, maybeStored bool) error {
 
 // requestError returns the error of any other request whose last attempt failed with last.
 func requestError(last error) error {
-	if errors.As(last, new(*transportError)) {
+	// To the caller, a node that is stopping is no different from one that has stopped.
+	if errors.As(last, new(*transportError)) || errors.Is(last, oncelog.ErrClosed) {
 		return &noAnswerError{last, oncelog.ErrUnavailable}
 	}
 	return last
@@ -113,7 +114,7 @@ func (e *unknownError) Unwrap() []error {
 	return matching
 }
 
-// noAnswerError means that no node responded. It matches oncelog.ErrUnavailable or ErrNotApplied,
+// noAnswerError means that no node served a request. It matches oncelog.ErrUnavailable or ErrNotApplied,
 // but doesn't have its text, which claims that there is no quorum. The client doesn't know that.
 type noAnswerError struct{ cause, meaning error }
 

@@ -55,6 +55,24 @@ func TestRetryable(t *testing.T) {
 	})
 }
 
+func TestANodeThatIsStoppingIsUnavailable(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, fails(oncelog.ErrClosed))
+		for _, options := range [][]client.Option{nil, {client.WithoutRetries()}} {
+			c := newClient(t, []string{n.URL}, options...)
+			_, err := c.MeterTotals(t.Context(), "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
+			require.ErrorIs(t, err, oncelog.ErrUnavailable)
+			require.ErrorIs(t, err, oncelog.ErrClosed)
+			require.True(t, client.Retryable(err))
+
+			_, err = c.SeekConsumer(t.Context(), "billing", 1)
+			require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
+			require.False(t, client.Retryable(err), "the node may have done it")
+		}
+	})
+}
+
 func TestAnUnknownOutcomeDoesNotSayNotApplied(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

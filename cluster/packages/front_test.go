@@ -56,7 +56,7 @@ func newFront(t *testing.T, targets []string) *front {
 		require.NoError(t, err)
 		node := httputil.NewSingleHostReverseProxy(address)
 		node.Transport, node.ErrorLog = transport, log.New(io.Discard, "", 0)
-		// Only a fault may say that a node is slow, although one can really be slow on a busy machine.
+		// The tests control this header. On a busy machine, a node may send it too.
 		node.ModifyResponse = func(r *http.Response) error {
 			r.Header.Del("Oncelog-Slow")
 			return nil

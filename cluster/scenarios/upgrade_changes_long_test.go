@@ -70,7 +70,8 @@ func TestOnlyAChangeOfAMeterPreventsGoingBack(t *testing.T) {
 	require.ErrorIs(t, change(ctx, oncelog.MeterChange{Topics: []string{"batch"}, Protected: new(true)}), oncelog.ErrInvalid)
 	var rejection error
 	require.NoError(t, c.Await(ctx, "the last node's new version to be known", func(ctx context.Context) error {
-		if rejection = createWithAliases(ctx, "wallet"); errors.Is(rejection, oncelog.ErrNotReady) {
+		rejection = createWithAliases(ctx, "wallet")
+		if errors.Is(rejection, oncelog.ErrNotReady) {
 			return rejection
 		}
 		return nil

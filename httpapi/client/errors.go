@@ -59,7 +59,7 @@ func publishError(last error, maybeStored bool) error {
 
 // requestError returns the error of any other request whose last attempt failed with last.
 func requestError(last error) error {
-	// To the caller, a node that is stopping is no different from one that has stopped.
+	// Callers should get the same error whether the node is still stopping or has already stopped.
 	if errors.As(last, new(*transportError)) || errors.Is(last, oncelog.ErrClosed) {
 		return &noAnswerError{last, oncelog.ErrUnavailable}
 	}

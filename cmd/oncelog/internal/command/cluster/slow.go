@@ -161,7 +161,7 @@ func timeWrite(ctx context.Context, log *client.Client) (time.Duration, error) {
 	return times[len(times)/2], nil
 }
 
-// millis rounds up, so that nothing seems to take no time.
+// millis rounds up, so that a short time never appears as 0 ms.
 func millis(d time.Duration) string {
 	return fmt.Sprintf("%s ms", console.Number((d + time.Millisecond - 1).Milliseconds()))
 }

@@ -27,6 +27,11 @@ func TestCopiesFromAndToTheLastRelease(t *testing.T) {
 	requireCopiesBothWays(t, releases.Last.Build(t), nodetest.Program(t))
 }
 
+func TestCopiesFromAndToTheReleaseBeforeChanges(t *testing.T) {
+	t.Parallel()
+	requireCopiesBothWays(t, releases.BeforeChanges.Build(t), nodetest.Program(t))
+}
+
 // If one of the nodes runs 0.6.0, the leader sends the files inside a snapshot.
 func TestCopiesFromAndToTheReleaseBeforeParquet(t *testing.T) {
 	t.Parallel()

@@ -27,7 +27,9 @@ import (
 // Version 0.6.0 is a case of its own, because it ignores some of the notes in a place.
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.Last} {
+	for _, earlier := range []releases.Release{
+		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last,
+	} {
 		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
 	}
 }
@@ -65,7 +67,7 @@ func requireSharedPlace(t *testing.T, released string) {
 // The release runs the restored logs, and must understand how this version calls them off.
 func TestEarlierReleasesSeeThatARestoreWasCalledOff(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeJournal, releases.BeforeThresholds, releases.Last} {
+	for _, earlier := range []releases.Release{releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last} {
 		t.Run(earlier.Version, func(t *testing.T) { requireCallOffIsSeen(t, earlier.Build(t)) })
 	}
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 )
 
-// The last release's program stands for a service with its Go client, and for an operator who hasn't upgraded.
+// The program of 0.9.0 stands for a service with its Go client, and for an operator who hasn't upgraded.
 func TestOnlyAChangeOfAMeterPreventsGoingBack(t *testing.T) {
 	t.Parallel()
-	this, earlier, place, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
+	this, earlier, place, ctx := nodetest.Program(t), releases.BeforeChanges.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, earlier, t.TempDir(), place, 3)
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	runEarlier := func(line string) (string, error) {

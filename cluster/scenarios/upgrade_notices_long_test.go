@@ -20,7 +20,7 @@ import (
 // Both versions agree on the notices of the old rules, in one cluster and after a restore. Only the new rules prevent going back.
 func TestOnlyTheNewRulesOfNoticesPreventGoingBack(t *testing.T) {
 	t.Parallel()
-	this, earlier, place, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
+	this, earlier, place, ctx := nodetest.Program(t), releases.BeforeChanges.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, earlier, t.TempDir(), place, 3)
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	run := func(args ...string) string {

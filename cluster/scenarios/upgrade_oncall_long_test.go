@@ -21,7 +21,7 @@ import (
 
 func TestTheStatusAndTheAuditWorkWithOlderAndDeadNodes(t *testing.T) {
 	t.Parallel()
-	this, earlier, c, ctx := nodetest.Program(t), releases.Last.Build(t), rig.Processes(t), t.Context()
+	this, earlier, c, ctx := nodetest.Program(t), releases.BeforeChanges.Build(t), rig.Processes(t), t.Context()
 	n1, n2, old := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 	audit := func() string {
 		said, err := exec.CommandContext(ctx, this, "audit", "--targets", old.URL()+","+n1.URL()).CombinedOutput()

@@ -97,7 +97,9 @@ func stopAfter(ctx context.Context, n *cluster.Node, topic string, events int) e
 
 func programFor(t *testing.T, selection string) string {
 	t.Helper()
-	for _, release := range []releases.Release{releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.Last} {
+	for _, release := range []releases.Release{
+		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last,
+	} {
 		if release.Version == selection {
 			return release.Build(t)
 		}

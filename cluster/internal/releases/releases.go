@@ -43,8 +43,10 @@ var (
 	BeforeJournal = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
 	// BeforeThresholds has a journal and columns, but no thresholds, no keys that expire, and no right to define.
 	BeforeThresholds = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
+	// BeforeChanges has thresholds and keys that expire, but can't change a meter, and has no audit.
+	BeforeChanges = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
 	// Last is the only release that users may run next to this version.
-	Last = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
+	Last = Release{"0.10.0", "b57fce598dcc64f28da18b751ebbed469f2ba7e6"}
 )
 
 // Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.

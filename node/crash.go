@@ -3,21 +3,13 @@ package node
 import (
 	"context"
 	"errors"
-
-	"github.com/oncelog/oncelog"
 )
 
 // Crash stops the node as kill -9 would, for tests. It breaks all connections, finishes no request,
 // doesn't hand over leadership, leaves the journal behind, and drops what the store hasn't flushed. It then
 // frees the node's ports and files, so that a new node can recover from the directory. Crash returns the same
 // errors as [Node.Close], and does nothing after it.
-func (n *Node) Crash() error {
-	n.stop.Do(func() {
-		n.stopRunning(closedError{oncelog.ErrUnavailable})
-		n.err = n.crash()
-	})
-	return n.err
-}
+func (n *Node) Crash() error { return n.stopOnce(n.crash) }
 
 func (n *Node) crash() error {
 	failure := n.failed()

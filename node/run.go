@@ -111,41 +111,51 @@ func (n *Node) Run(ctx context.Context) error {
 //
 // After a failure, Close waits only a few seconds, because the disk, for example, may hang. Some of
 // the node's goroutines may then still be running.
-func (n *Node) Close() error {
-	n.stop.Do(func() {
-		n.stopRunning(closedError{oncelog.ErrUnavailable})
-		defer n.closed.Store(true) // even if the shutdown hangs
-		if reason := n.failed(); reason != nil {
-			n.err = n.abandon(reason)
-			return
-		}
-		// The clients of a test's only node have no other node to move to.
-		isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
-		drains, delay := n.mayServe() && !isOnlyTestNode, time.Duration(0)
-		if drains {
-			delay = n.config.ShutdownDelay
-		}
-		moving, stopMoving := context.WithTimeout(context.Background(), delay+movingTimeout)
-		defer stopMoving()
-		closed := make(chan error, 1)
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), delay+requestsTimeout)
-			defer cancel()
-			if drains {
-				n.api.Drain(moving)
-			}
-			closed <- n.shutdown(ctx)
-		}()
-		select {
-		case err := <-closed:
-			n.err = errors.Join(n.failed(), err)
-		case reason := <-n.failure:
-			stopMoving() // a node that has failed must not serve for the rest of its delay
-			n.proposer.Abort()
-			n.err = awaitClosed(closed, reason)
-		}
-	})
+func (n *Node) Close() error { return n.stopOnce(n.close) }
+
+// stopOnce calls stop unless the node is already stopping, and returns the first call's result. With a sync.Once,
+// later callers would wait for a mutex, which stops the time inside synctest.Test.
+func (n *Node) stopOnce(stop func() error) error {
+	if n.isStopping.Swap(true) {
+		<-n.stopped
+		return n.err
+	}
+	defer close(n.stopped)
+	n.stopRunning(closedError{oncelog.ErrUnavailable})
+	n.err = stop()
 	return n.err
+}
+
+func (n *Node) close() error {
+	defer n.closed.Store(true) // even if the shutdown hangs
+	if reason := n.failed(); reason != nil {
+		return n.abandon(reason)
+	}
+	// The clients of a test's only node have no other node to move to.
+	isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
+	drains, delay := n.mayServe() && !isOnlyTestNode, time.Duration(0)
+	if drains {
+		delay = n.config.ShutdownDelay
+	}
+	moving, stopMoving := context.WithTimeout(context.Background(), delay+movingTimeout)
+	defer stopMoving()
+	closed := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), delay+requestsTimeout)
+		defer cancel()
+		if drains {
+			n.api.Drain(moving)
+		}
+		closed <- n.shutdown(ctx)
+	}()
+	select {
+	case err := <-closed:
+		return errors.Join(n.failed(), err)
+	case reason := <-n.failure:
+		stopMoving() // a node that has failed must not serve for the rest of its delay
+		n.proposer.Abort()
+		return awaitClosed(closed, reason)
+	}
 }
 
 // mayServe reports whether the node can still serve requests. If it has left its cluster or has no

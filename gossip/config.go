@@ -39,6 +39,8 @@ type Config struct {
 	RejoinInterval time.Duration
 	// Timings configures the detection of failures.
 	Timings Timings
+	// Network, if set, replaces the system's network. All hosts must then be IP addresses.
+	Network Network
 
 	// tune changes memberlist's configuration in tests.
 	tune func(*memberlist.Config)

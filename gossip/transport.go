@@ -22,7 +22,8 @@ const maxStreams = 256
 // has dialed, so it doesn't wait for a silent peer. If other nodes have opened too many
 // connections, the transport closes the oldest, so that silent connections don't keep nodes out.
 type transport struct {
-	*memberlist.NetTransport
+	ports
+	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	bound *net.TCPAddr
 	// accepted has the connections that other nodes open.
 	accepted chan net.Conn
@@ -38,43 +39,58 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// listen binds the same port for TCP and UDP.
-func listen(addr string, logger *log.Logger) (*transport, error) {
+// ports is the part of [memberlist.NetTransport] that transport uses.
+type ports interface {
+	GetAutoBindPort() int
+	FinalAdvertiseAddr(ip string, port int) (net.IP, int, error)
+	WriteTo(b []byte, addr string) (time.Time, error)
+	PacketCh() <-chan *memberlist.Packet
+	StreamCh() <-chan net.Conn
+	Shutdown() error
+}
+
+// listen binds the same port for TCP and UDP. If network is nil, it uses the system's.
+func listen(network Network, addr string, logger *log.Logger) (*transport, error) {
 	bind, err := resolve(addr)
 	if err != nil {
 		return nil, err
 	}
-	nt, err := bindTransport(&memberlist.NetTransportConfig{
-		BindAddrs: []string{bind.IP.String()},
-		BindPort:  bind.Port,
-		Logger:    logger,
-	})
+	t := &transport{accepted: make(chan net.Conn)}
+	if network == nil {
+		t.dial = new(net.Dialer).DialContext
+		t.ports, err = bindSockets(bind, logger)
+	} else {
+		t.dial = network.DialContext
+		t.ports, err = bindOn(network, bind.String())
+	}
 	if err != nil {
-		// memberlist drops the error's type, so only its text shows that the port is taken.
-		if text, taken := strings.CutSuffix(err.Error(), syscall.EADDRINUSE.Error()); taken {
-			err = fmt.Errorf("%s%w", text, syscall.EADDRINUSE)
-		}
 		return nil, fmt.Errorf("gossip: cannot listen on %s: %w", addr, err)
 	}
-	t := &transport{
-		NetTransport: nt, bound: &net.TCPAddr{IP: bind.IP, Port: nt.GetAutoBindPort()}, accepted: make(chan net.Conn),
-	}
+	t.bound = &net.TCPAddr{IP: bind.IP, Port: t.GetAutoBindPort()}
 	t.closing, t.close = context.WithCancel(context.Background())
 	t.stopped, t.stop = context.WithCancel(context.Background())
 	t.passing.Go(t.pass)
 	return t, nil
 }
 
-// bindTransport tries several times if any port will do, because the port selected for TCP may be
+// bindSockets tries several times if any port will do, because the port selected for TCP may be
 // taken for UDP.
-func bindTransport(conf *memberlist.NetTransportConfig) (nt *memberlist.NetTransport, err error) {
+func bindSockets(bind *net.TCPAddr, logger *log.Logger) (sockets ports, err error) {
+	conf := &memberlist.NetTransportConfig{BindAddrs: []string{bind.IP.String()}, BindPort: bind.Port, Logger: logger}
 	for range 10 {
-		nt, err = memberlist.NewNetTransport(conf)
-		if err == nil || conf.BindPort != 0 {
+		sockets, err = memberlist.NewNetTransport(conf)
+		if err == nil {
+			return sockets, nil
+		}
+		if bind.Port != 0 {
 			break
 		}
 	}
-	return nt, err
+	// memberlist drops the error's type, so only its text shows that the port is taken.
+	if text, taken := strings.CutSuffix(err.Error(), syscall.EADDRINUSE.Error()); taken {
+		return nil, fmt.Errorf("%s%w", text, syscall.EADDRINUSE)
+	}
+	return nil, err
 }
 
 // StreamCh implements [memberlist.Transport].
@@ -84,7 +100,7 @@ func (t *transport) StreamCh() <-chan net.Conn { return t.accepted }
 func (t *transport) pass() {
 	for {
 		select {
-		case conn := <-t.NetTransport.StreamCh():
+		case conn := <-t.ports.StreamCh():
 			conn = t.limit(conn)
 			select {
 			case t.accepted <- conn:
@@ -113,10 +129,21 @@ func (t *transport) limit(conn net.Conn) net.Conn {
 	}}
 }
 
+// WriteToAddress implements [memberlist.NodeAwareTransport].
+func (t *transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time, error) {
+	return t.WriteTo(b, addr.Addr)
+}
+
 // DialAddressTimeout implements [memberlist.NodeAwareTransport].
 func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: timeout}
-	conn, err := dialer.DialContext(t.closing, "tcp", addr.Addr)
+	return t.DialTimeout(addr.Addr, timeout)
+}
+
+// DialTimeout implements [memberlist.Transport].
+func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(t.closing, timeout)
+	defer cancel()
+	conn, err := t.dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +154,7 @@ func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Dur
 // Shutdown implements [memberlist.Transport].
 func (t *transport) Shutdown() error {
 	t.close()
-	err := t.NetTransport.Shutdown()
+	err := t.ports.Shutdown()
 	t.stop()
 	t.passing.Wait()
 	return err

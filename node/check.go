@@ -72,6 +72,9 @@ func (c Config) checkFree() error {
 	if _, _, err := Identify(c.DataDir); errors.Is(err, ErrDirectoryInUse) {
 		return err
 	}
+	if c.Network != nil {
+		return nil // the system's ports don't matter
+	}
 	var errs []error
 	for _, a := range c.listenAddrs() {
 		errs = append(errs, transport.CheckFree(a.what, a.addr, a.alsoUDP))

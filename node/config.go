@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/gossip"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/journal"
@@ -166,6 +167,9 @@ type Config struct {
 	// Clock returns the time that a leader stamps on events, and the current time for balances and
 	// queries. Default time.Now.
 	Clock func() time.Time
+	// Network, if set, replaces the system's network for the node's ports and its connections to other nodes. It's
+	// for tests inside synctest.Test, where package clustertest sets it. All hosts must be IP addresses.
+	Network gossip.Network
 
 	// The remaining fields are for tests. free returns the free disk space, disk wraps the file of
 	// the Raft log, appends wraps the log that Raft sees, and store changes the store's options.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/google/uuid"
@@ -124,8 +123,7 @@ func serveWhileRestoring(ctx context.Context, c Config) (stop func(), err error)
 	if err != nil {
 		return nil, err
 	}
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", c.HTTPAddr)
+	l, err := c.network().Listen(ctx, "tcp", c.HTTPAddr)
 	if err != nil {
 		return nil, err
 	}

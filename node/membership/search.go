@@ -102,7 +102,7 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 				// If a starting log overlooked that node, both logs could accept events.
 				isStarting := begin.Sub(g.Started) < meetTimeout
 				failedSlowly := time.Since(begin) >= statusTimeout
-				if isStarting && failedSlowly && listens(ctx, addr) {
+				if isStarting && failedSlowly && g.Dialer.Listens(ctx, addr, statusTimeout) {
 					busy.Store(true)
 				}
 			} else {
@@ -125,16 +125,6 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 		// No call would ever replace the report from an address that is no longer searched.
 		maps.DeleteFunc(g.strays, func(addr string, _ lineage.Report) bool { return !slices.Contains(addrs, addr) })
 	})
-}
-
-// listens reports whether a program listens at an address, even if it's too busy to respond: the
-// kernel accepts connections for it.
-func listens(ctx context.Context, addr string) bool {
-	conn, err := (&net.Dialer{Timeout: statusTimeout}).DialContext(ctx, "tcp", addr)
-	if err == nil {
-		_ = conn.Close()
-	}
-	return err == nil
 }
 
 // noteStray records whether the member at an address belongs to another log.

@@ -18,6 +18,11 @@ type Rand struct{ *rand.Rand }
 // RAPID_SEED, which CI derives from the commit, or else a random seed.
 func NewRand(t testing.TB) Rand {
 	t.Helper()
+	return Rand{rand.New(&lockedSource{source: rand.NewPCG(seedOf(t), 0)})}
+}
+
+func seedOf(t testing.TB) uint64 {
+	t.Helper()
 	seed := uint64(rand.Uint32())
 	if text := cmp.Or(os.Getenv("ONCELOG_SEED"), os.Getenv("RAPID_SEED")); text != "" {
 		var err error
@@ -26,7 +31,7 @@ func NewRand(t testing.TB) Rand {
 		}
 	}
 	t.Logf("ONCELOG_SEED=%d", seed)
-	return Rand{rand.New(&lockedSource{source: rand.NewPCG(seed, 0)})}
+	return seed
 }
 
 // Duration returns a duration of at least 0, and less than limit.

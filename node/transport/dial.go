@@ -37,6 +37,8 @@ type Dialer struct {
 	Gossip      *gossip.Gossip
 	// Configuration returns the last configuration of Raft that this node knows.
 	Configuration func() raft.Configuration
+	// Network, if set, replaces the system's network.
+	Network gossip.Network
 }
 
 // Dial connects to a node at the first of its addresses where it responds. If there is none, Dial
@@ -137,7 +139,7 @@ func (d *Dialer) DialAddr(ctx context.Context, target uuid.UUID, addr string, ki
 func (d *Dialer) dialAddr(
 	ctx context.Context, target uuid.UUID, addr string, kind Kind, encrypted bool,
 ) (_ net.Conn, err error) {
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	socket, err := d.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -182,6 +184,26 @@ func (d *Dialer) dialAddr(
 		return nil, context.Cause(ctx)
 	}
 	return conn, conn.SetDeadline(time.Time{})
+}
+
+func (d *Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
+	if d.Network != nil {
+		return d.Network.DialContext(ctx, "tcp", addr)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+// Listens reports whether a program listens at an address, even if it's too busy to respond: the
+// kernel accepts connections for it.
+func (d *Dialer) Listens(ctx context.Context, addr string, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := d.connect(ctx, addr)
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
+	return true
 }
 
 // ProcessEnded reports whether err, returned by a dial, shows that the node's process has ended:

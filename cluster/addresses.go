@@ -108,8 +108,21 @@ func (f *freePorts) own() (err error) {
 
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
+// simulatedAddresses gives the API privileged ports, which no real node uses. A client that bypasses the simulated
+// network then fails, instead of reaching another cluster.
+func simulatedAddresses(nodes int) []Addresses {
+	addrs := make([]Addresses, nodes)
+	for i := range addrs {
+		addrs[i] = Addresses{HTTP: local(291 + i), Raft: local(7000 + i), Gossip: local(7946 + i)}
+	}
+	return addrs
+}
+
 // addresses assigns the ports of all nodes. The error names every port that can't be used.
 func (o Options) addresses() ([]Addresses, error) {
+	if o.hosts != nil {
+		return simulatedAddresses(o.all()), nil
+	}
 	var held listeners
 	defer held.close()
 	addrs := make([]Addresses, o.all())

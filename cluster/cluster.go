@@ -37,7 +37,7 @@ func newCluster(o Options, binary string, start func(launch.Spec) (*nodeRun, err
 	c := &Cluster{timeout: o.withDefaults().Timeout}
 	for _, s := range specs {
 		free.reserve(c, s.ListenAddrs())
-		n := &Node{spec: s, start: start, report: o.OnFailure}
+		n := newNode(s, start, o.OnFailure)
 		if err := n.connect(); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 )
 
-func init() { hooks.Register[Cluster, Node, Links](testHooks{}) }
+func init() { hooks.Register[Cluster, Node, Links, Options](testHooks{}) }
 
 // testHooks implements [hooks.Hooks], which describes its methods.
 type testHooks struct{}
@@ -30,7 +30,7 @@ func (testHooks) Twin(n *Node) (*Node, error) {
 	s.RaftAdvertise = ""
 	s.DataDir += ".copy"
 	s.LogPath = s.DataDir + ".log"
-	return &Node{spec: s, start: n.start}, nil
+	return newNode(s, n.start, nil), nil
 }
 
 func (testHooks) LastRun(n *Node) hooks.Run {
@@ -45,6 +45,11 @@ func (testHooks) ForgetRun(n *Node) hooks.Run {
 	last := n.current.describe()
 	n.current = nil
 	return last
+}
+
+func (testHooks) NewOn(hosts launch.Hosts, o Options) (*Cluster, error) {
+	o.hosts = hosts
+	return NewInProcess(o)
 }
 
 func (testHooks) SetTimeout(c *Cluster, d time.Duration) { c.timeout = d }

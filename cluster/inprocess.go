@@ -31,6 +31,12 @@ func (o Options) startInProcess(s launch.Spec) (*nodeRun, error) {
 		return nil, err
 	}
 	s.Logger = slog.New(slog.NewTextHandler(log, nil))
+	disconnect := func() {}
+	if s.Hosts != nil {
+		host := s.Hosts(s.Name)
+		s.Network = host
+		disconnect = host.Kill
+	}
 	if o.Configure != nil {
 		o.Configure(&s.Config)
 	}
@@ -45,7 +51,9 @@ func (o Options) startInProcess(s launch.Spec) (*nodeRun, error) {
 		case syscall.SIGTERM:
 			stop()
 		case crashSignal:
-			_ = n.Crash() // Run returns the same error
+			// A crash takes a moment, in which nobody must hear from the node. Run returns the same error.
+			disconnect()
+			go func() { _ = n.Crash() }()
 		default:
 			return fmt.Errorf("a node in this process: %w", errors.ErrUnsupported)
 		}

@@ -29,6 +29,10 @@ type Node struct {
 	client *client.Client
 	report func(Failure)
 
+	// turn is a lock that keeps a node from being started or signaled while it starts. A start can wait for the
+	// network, so a mutex would stop the time inside synctest.Test.
+	turn chan struct{}
+
 	// mu guards the fields below.
 	mu sync.Mutex
 	// current is the current or the last run, or nil before the first.
@@ -37,6 +41,13 @@ type Node struct {
 	runs   int
 	paused bool
 }
+
+func newNode(s launch.Spec, start func(launch.Spec) (*nodeRun, error), report func(Failure)) *Node {
+	return &Node{spec: s, start: start, report: report, turn: make(chan struct{}, 1)}
+}
+
+func (n *Node) takeTurn() { n.turn <- struct{}{} }
+func (n *Node) endTurn()  { <-n.turn }
 
 // nodeRun is one run of a node: a process, or a node in this process.
 type nodeRun struct {
@@ -178,19 +189,32 @@ func endOf(l *nodeRun) error {
 
 // Start starts the node. It doesn't wait until the node is ready.
 func (n *Node) Start() error {
+	n.takeTurn()
+	defer n.endTurn()
+	if err := n.countRun(); err != nil {
+		return err
+	}
+	run, err := n.start(n.spec)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err != nil {
+		n.runs--
+		return fmt.Errorf("start %s: %w", n.spec.Name, err)
+	}
+	n.current = run
+	n.paused = false
+	go n.watch(n.current)
+	return nil
+}
+
+// countRun counts a run before it can respond, so that [Node.Runs] tells a client which run has responded.
+func (n *Node) countRun() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.current.running() {
 		return fmt.Errorf("%s: %w", n.spec.Name, ErrRunning)
 	}
-	run, err := n.start(n.spec)
-	if err != nil {
-		return fmt.Errorf("start %s: %w", n.spec.Name, err)
-	}
-	n.current = run
 	n.runs++
-	n.paused = false
-	go n.watch(n.current)
 	return nil
 }
 
@@ -263,6 +287,8 @@ func (n *Node) Crash() error {
 
 // end sends a signal that ends the node. It returns nil if the node isn't running.
 func (n *Node) end(s syscall.Signal) (l *nodeRun, err error) {
+	n.takeTurn()
+	defer n.endTurn()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.current.running() {
@@ -288,6 +314,8 @@ func (n *Node) Pause() error { return n.setPaused(syscall.SIGSTOP, true) }
 func (n *Node) Continue() error { return n.setPaused(syscall.SIGCONT, false) }
 
 func (n *Node) setPaused(s syscall.Signal, paused bool) error {
+	n.takeTurn()
+	defer n.endTurn()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.current.running() {

@@ -58,6 +58,9 @@ type Options struct {
 	Timeout time.Duration
 	// OnFailure, if set, is called when a node ends unexpectedly. It must not start or stop a node.
 	OnFailure func(Failure)
+
+	// hosts, if set, replaces the system's network.
+	hosts launch.Hosts
 }
 
 // Failure describes a node that ended unexpectedly.
@@ -176,7 +179,7 @@ func (o Options) specs(binary string) ([]launch.Spec, error) {
 	}
 	specs := make([]launch.Spec, o.all())
 	for i, a := range addrs {
-		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Config: node.Config{
+		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Hosts: o.hosts, Config: node.Config{
 			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
 			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
 			Columns: o.Columns, DisableSlowHandover: !o.SlowHandover,

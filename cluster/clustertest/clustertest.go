@@ -2,7 +2,6 @@ package clustertest
 
 import (
 	"context"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -30,18 +29,15 @@ type Cluster struct {
 	ctx      context.Context
 	settings settings
 	nodes    *cluster.Cluster
-	links    *cluster.Links
+	network  network
 	front    front
 	isolated map[*Node]bool
 }
 
-// Start starts a cluster in this process, and returns when all nodes are ready. It fails inside synctest.Test.
+// Start starts a cluster in this process, and returns when all nodes are ready. Inside synctest.Test, the nodes
+// run on virtual time, and use a network in memory.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
-	if isInBubble() {
-		t.Fatal("clustertest: Start can't run inside synctest.Test, whose time stands still while nodes wait for " +
-			"the network; to control the time, set node.Config.Clock with WithConfig")
-	}
 	c := &Cluster{
 		t: t, ctx: context.WithoutCancel(t.Context()),
 		settings: newSettings(options), isolated: make(map[*Node]bool),
@@ -49,37 +45,42 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	if c.settings.nodes < 1 || c.settings.nodes > cluster.MaxNodes {
 		t.Fatalf("clustertest: WithNodes(%d): must be 1 to %d", c.settings.nodes, cluster.MaxNodes)
 	}
-	var err error
-	c.nodes, err = cluster.NewInProcess(cluster.Options{
-		Nodes: c.settings.nodes, Dir: t.TempDir(), Links: true, Timeout: timeout, Configure: c.configure,
+	o := cluster.Options{
+		Nodes: c.settings.nodes, Dir: t.TempDir(), Timeout: timeout, Configure: c.configure,
 		SlowHandover: c.settings.slowHandover,
 		OnFailure:    func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
-	})
-	c.must(err)
-	t.Cleanup(c.close)
-	c.must(c.nodes.Start(c.ctx))
-	c.links, err = c.nodes.Links(c.ctx)
-	c.must(err)
+	}
+	if isInBubble() {
+		c.startInMemory(o)
+	} else {
+		c.startOnLoopback(o)
+	}
 	t.Cleanup(c.checkAtEnd)
 	return c
 }
 
-// isInBubble reports whether the caller runs inside synctest.Test. Only the heading of its stack shows that.
-func isInBubble() bool {
-	heading, _, _ := strings.Cut(string(debug.Stack()), "\n")
-	return strings.Contains(heading, "synctest")
+func (c *Cluster) start(nodes *cluster.Cluster) {
+	c.t.Helper()
+	c.nodes = nodes
+	c.t.Cleanup(c.close)
+	c.must(nodes.Start(c.ctx))
 }
 
 // Client returns a new client for all nodes. It's closed when the test ends.
 func (c *Cluster) Client(options ...client.Option) *client.Client {
 	c.t.Helper()
 	all, err := c.nodes.Client(options...)
+	if err != nil {
+		// client.WithHTTPClient can't be combined with the dialer that the cluster adds inside synctest.Test.
+		all, err = client.New(c.URLs(), options...)
+	}
 	c.must(err)
 	c.t.Cleanup(all.Close)
 	return all
 }
 
-// URLs returns the base URL of each node's API, for a service that creates its own client.
+// URLs returns the base URL of each node's API, for a service that creates its own client. Inside
+// synctest.Test, that client needs [Cluster.DialContext] or [Cluster.HTTPClient].
 func (c *Cluster) URLs() []string { return c.nodes.Targets() }
 
 // Nodes returns all nodes, in the order of their names: n1, n2 and so on.
@@ -114,7 +115,7 @@ func (c *Cluster) Follower() *Node {
 // Events returns the stored events of some topics, or of all topics, in the order of the log.
 func (c *Cluster) Events(topics ...string) []oncelog.Record {
 	c.t.Helper()
-	leader, err := client.New([]string{c.Leader().URL()})
+	leader, err := client.New([]string{c.Leader().URL()}, client.WithDialer(c.DialContext))
 	c.must(err)
 	defer leader.Close()
 	var records []oncelog.Record

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -270,11 +271,23 @@ func BenchmarkStart(b *testing.B) {
 	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "max-ready-ms")
 }
 
-func TestStartFailsInsideSynctest(t *testing.T) {
+func TestOwnClientsReachTheNodesWithAndWithoutSynctest(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		require.Contains(t, outputOf(t, func(t testing.TB) { clustertest.Start(t) }), "Config.Clock")
-	})
+	test := func(t *testing.T) {
+		c := start(t, clustertest.WithNodes(1))
+		requirePosition(t, c.Client(client.WithHTTPClient(c.HTTPClient())), "a", 1)
+		requirePosition(t, c.Client(client.WithDialer(c.DialContext)), "b", 2)
+	}
+	t.Run("real time", test)
+	synctest.Test(t, test)
+}
+
+func TestTheProgramHasNoSimulatedNetwork(t *testing.T) {
+	t.Parallel()
+	packages, err := exec.CommandContext(t.Context(), "go", "list", "-pgo=off", "-deps", "../../cmd/oncelog").Output()
+	require.NoError(t, err)
+	require.Contains(t, string(packages), "oncelog/cluster\n")
+	require.NotContains(t, string(packages), "simnet")
 }
 
 func TestBalancesAndQueriesFollowTheClock(t *testing.T) {

@@ -14,6 +14,10 @@
 // Each cluster has its own directory and loopback ports, so tests can use t.Parallel. One test binary can
 // run about 60 clusters of three nodes at the same time.
 //
+// Inside [testing/synctest.Test], the cluster runs on virtual time, so time.Sleep(10 * time.Minute) lets a hold of ten
+// minutes expire without the wait. The nodes then use a network in memory. A service that creates its own client
+// reaches them with [Cluster.DialContext] or [Cluster.HTTPClient], which also work outside of synctest.Test.
+//
 // Methods fail the test instead of returning errors. As with t.Fatal, call them only from the goroutine
 // of the test that started the cluster. The clients that they return are safe for concurrent use.
 //

@@ -37,7 +37,7 @@ func (c *Cluster) Isolate(n *Node) {
 	if c.settings.nodes == 1 {
 		c.t.Fatal("clustertest: a cluster of one node has no links to cut; use Crash, or more nodes")
 	}
-	c.links.Isolate(n)
+	c.network.Isolate(n)
 	c.isolated[n] = true
 }
 
@@ -48,13 +48,13 @@ func (c *Cluster) Slow(n *Node) {
 	if c.settings.nodes == 1 {
 		c.t.Fatal("clustertest: a cluster of one node has no links to slow down; use more nodes")
 	}
-	c.links.Delay(n, 50*time.Millisecond)
+	c.network.Delay(n, 50*time.Millisecond)
 }
 
 // Heal restores the network, restarts any stopped nodes, and waits until every node is up to date.
 func (c *Cluster) Heal() {
 	c.t.Helper()
-	c.links.Heal()
+	c.network.Heal()
 	clear(c.isolated)
 	c.must(c.nodes.Start(c.ctx))
 }

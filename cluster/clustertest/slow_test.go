@@ -1,8 +1,6 @@
 package clustertest_test
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -10,59 +8,43 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/clustertest"
-	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// slowLeaderUntil keeps the leader slow until a condition holds for it. A busy machine may elect another one.
-func slowLeaderUntil(t *testing.T, c *clustertest.Cluster, condition func(*clustertest.Node) bool) *clustertest.Node {
+func timeToPublish(t *testing.T, n *clustertest.Node) time.Duration {
 	t.Helper()
-	slow := c.Leader()
-	c.Slow(slow)
-	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		leader := c.Leader()
-		if condition(slow) {
-			return slow
-		}
-		require.Less(t, time.Since(begun), 2*time.Minute)
-		if leader != slow {
-			c.Heal()
-			slow = leader
-			c.Slow(slow)
-		}
-	}
-}
-
-func hasHandedOver(n *clustertest.Node) bool {
-	return slices.ContainsFunc(n.LogTail(1000), func(line string) bool { return strings.Contains(line, "slow: handing over") })
+	begun := time.Now()
+	requirePosition(t, n.Client(), "a", 1)
+	return time.Since(begun)
 }
 
 func TestASlowLeaderKeepsItsPlaceByDefault(t *testing.T) {
 	t.Parallel()
-	c := start(t)
-	slow := slowLeaderUntil(t, c, func(n *clustertest.Node) bool {
-		view, err := n.Client().Cluster(t.Context())
-		return err == nil && view.HandoverWait != nil && view.HandoverWait.Reason == oncelog.WaitDisabled
-	})
-	require.False(t, hasHandedOver(slow))
-	log, err := client.New([]string{slow.URL()})
-	require.NoError(t, err)
-	defer log.Close()
-	isFast := func() bool {
-		begun := time.Now()
-		requirePosition(t, log, "a", 1)
-		return time.Since(begun) < 100*time.Millisecond
-	}
-	require.False(t, isFast())
+	testenv.Bubble(t, func(t *testing.T) {
+		c := start(t)
+		slow := c.Leader()
+		c.Slow(slow)
+		time.Sleep(20 * time.Second)
+		view, err := slow.Client().Cluster(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, slow.Name(), view.Leader)
+		require.NotNil(t, view.HandoverWait)
+		require.Equal(t, oncelog.WaitDisabled, view.HandoverWait.Reason)
+		require.GreaterOrEqual(t, timeToPublish(t, slow), 100*time.Millisecond)
 
-	c.Heal()
-	for begun := time.Now(); !isFast(); {
-		require.Less(t, time.Since(begun), 2*time.Minute, "the node is still slow")
-	}
+		c.Heal()
+		require.Less(t, timeToPublish(t, slow), 10*time.Millisecond)
+	})
 }
 
 func TestASlowLeaderHandsOverIfAsked(t *testing.T) {
 	t.Parallel()
-	c := start(t, clustertest.WithSlowHandover())
-	slowLeaderUntil(t, c, func(*clustertest.Node) bool { return slices.ContainsFunc(c.Nodes(), hasHandedOver) })
-	requirePosition(t, c.Client(), "a", 1)
+	testenv.Bubble(t, func(t *testing.T) {
+		c := start(t, clustertest.WithSlowHandover())
+		slow := c.Leader()
+		c.Slow(slow)
+		time.Sleep(10 * time.Second)
+		require.NotSame(t, slow, c.Leader())
+		require.Less(t, timeToPublish(t, c.Leader()), 10*time.Millisecond)
+	})
 }

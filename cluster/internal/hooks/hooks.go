@@ -14,7 +14,7 @@ import (
 
 // Hooks reaches into the types of package cluster. They are type parameters because that package imports
 // this one.
-type Hooks[Cluster, Node, Links any] interface {
+type Hooks[Cluster, Node, Links, Options any] interface {
 	// Spec returns the settings for a node's next start. Nothing guards them.
 	Spec(n *Node) *launch.Spec
 	// Reconnect gives a node a new client, which uses the current secret.
@@ -27,6 +27,8 @@ type Hooks[Cluster, Node, Links any] interface {
 	// ForgetRun makes a node that has ended count as never started, and returns its last run.
 	ForgetRun(n *Node) Run
 
+	// NewOn is like cluster.NewInProcess, on a simulated network.
+	NewOn(hosts launch.Hosts, o Options) (*Cluster, error)
 	// SetTimeout changes the limit of a cluster's waits.
 	SetTimeout(c *Cluster, d time.Duration)
 	// Proxies returns the proxy in front of each node.
@@ -54,9 +56,11 @@ type Run struct {
 var registered any
 
 // Register sets what [Get] returns.
-func Register[Cluster, Node, Links any](h Hooks[Cluster, Node, Links]) { registered = h }
+func Register[Cluster, Node, Links, Options any](h Hooks[Cluster, Node, Links, Options]) {
+	registered = h
+}
 
 // Get returns the hooks. Its type arguments must be the types of package cluster.
-func Get[Cluster, Node, Links any]() Hooks[Cluster, Node, Links] {
-	return registered.(Hooks[Cluster, Node, Links])
+func Get[Cluster, Node, Links, Options any]() Hooks[Cluster, Node, Links, Options] {
+	return registered.(Hooks[Cluster, Node, Links, Options])
 }

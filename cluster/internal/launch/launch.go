@@ -23,6 +23,8 @@ type Spec struct {
 	LogPath string
 	// Pprof is where a process serves its profiles, or "".
 	Pprof string
+	// Hosts is the network of the node and its clients, or nil for the system's.
+	Hosts Hosts
 }
 
 // ListenAddrs returns all addresses that the node and its proxy listen on. Unused ones are "".
@@ -30,17 +32,21 @@ func (s Spec) ListenAddrs() []string {
 	return []string{s.HTTPAddr, s.RaftAddr, s.RaftAdvertise, s.GossipAddr, s.Pprof}
 }
 
-// ClientOptions returns the options that a client needs to use the cluster's secret.
+// ClientOptions returns the options that a client needs for the cluster's network and secret.
 func (s Spec) ClientOptions() ([]client.Option, error) {
+	var options []client.Option
+	if s.Hosts != nil {
+		options = append(options, client.WithDialer(s.Hosts(ClientHost).DialContext))
+	}
 	if s.Security.SecretFile == "" {
-		return nil, nil
+		return options, nil
 	}
 	secrets, err := security.Read(s.Security.SecretFile)
 	if err != nil {
 		return nil, err
 	}
 	authority := client.WithAuthority(secrets.APIAuthorities())
-	return []client.Option{authority, client.WithToken(secrets[0].RootToken())}, nil
+	return append(options, authority, client.WithToken(secrets[0].RootToken())), nil
 }
 
 // ServeArgs returns a node's command line, without the program.

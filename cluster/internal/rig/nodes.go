@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/datadir"
@@ -110,12 +111,21 @@ func CountLogged(n *cluster.Node, text string) (count int, err error) {
 	return strings.Count(string(log), text), err
 }
 
+// HTTPClient returns a client that reaches a node's cluster, even on a simulated network. It keeps no connection open.
+func HTTPClient(n *cluster.Node) *http.Client {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if hosts := Spec(n).Hosts; hosts != nil {
+		transport.DialContext = hosts(launch.ClientHost).DialContext
+	}
+	return &http.Client{Transport: transport}
+}
+
 // Metrics returns the node's metrics as text.
 func Metrics(t testing.TB, n *cluster.Node) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.URL()+"/metrics", http.NoBody)
 	require.NoError(t, err)
-	res, err := http.DefaultClient.Do(r)
+	res, err := HTTPClient(n).Do(r)
 	require.NoError(t, err)
 	text, err := io.ReadAll(res.Body)
 	require.NoError(t, errors.Join(err, res.Body.Close()))

@@ -25,7 +25,7 @@ import (
 const Patience = 2 * time.Minute
 
 // Hooks does what package cluster doesn't offer to its users.
-var Hooks = hooks.Get[cluster.Cluster, cluster.Node, cluster.Links]()
+var Hooks = hooks.Get[cluster.Cluster, cluster.Node, cluster.Links, cluster.Options]()
 
 // Spec returns the settings for a node's next start, which the caller may change while the node is down.
 func Spec(n *cluster.Node) *launch.Spec { return Hooks.Spec(n) }

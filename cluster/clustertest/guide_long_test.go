@@ -1,3 +1,5 @@
+//go:build long
+
 package clustertest_test
 
 import (
@@ -21,8 +23,8 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	t.Parallel()
 	guide := readFile(t, repository, "docs/go.md")
 	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
-	require.Len(t, code, 4)
-	newClient, service, tests := code[0], code[1], code[2]+code[3]
+	require.Len(t, code, 5)
+	newClient, service, tests, holdTest := code[0], code[1], code[2]+code[4], code[3]
 	commands := codeBlocks(guide, "sh")
 	getClient, getClustertest, runShop := commands[0], commands[1], commands[2]
 	// The new modules stay offline, so this fetches what they need, unless Go already has it.
@@ -39,7 +41,9 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.NotRegexp(t, `pebble|hashicorp`, readFile(t, m.dir, "go.sum"), "users of the client download the server")
 
 		m.write("billing_test.go", tests)
-		require.Equal(t, 2, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
+		m.write("hold_test.go", holdTest)
+		m.write("faults_test.go", strings.Replace(readFile(t, ".", "synctest_test.go"), "clustertest_test", "billing", 1))
+		require.Equal(t, 4, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
 		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
 		require.Contains(t, m.run("! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})

@@ -26,7 +26,7 @@ type Journal struct {
 
 	// writeMu is held during each change to the end of the log, and guards the fields down to abandoned. The
 	// order of the locks is writeMu, moveMu, mu.
-	writeMu sync.Mutex
+	writeMu diskLock
 	// ring is nil without a file. drained is closed when the file is removed.
 	ring    *ring
 	drained chan struct{}
@@ -38,7 +38,7 @@ type Journal struct {
 	abandoned bool
 
 	// moveMu is held while entries move to the store.
-	moveMu sync.Mutex
+	moveMu diskLock
 
 	// mu guards the fields below. It's never held while waiting for a disk, so readers don't wait for writers.
 	mu sync.Mutex

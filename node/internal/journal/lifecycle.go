@@ -44,7 +44,10 @@ type Config struct {
 // nothing. After an error, the caller must close the store.
 func Open(c Config) (*Journal, error) {
 	c.Pages = cmp.Or(c.Pages, 1024)
-	j := &Journal{Store: c.Store, config: c, halfFull: make(chan struct{}, 1)}
+	j := &Journal{
+		Store: c.Store, config: c, halfFull: make(chan struct{}, 1),
+		writeMu: newDiskLock(), moveMu: newDiskLock(),
+	}
 	generation, err := c.Store.GetUint64(GenerationKey)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, err

@@ -1,15 +1,10 @@
-//go:build long
-
 package nemesis
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,71 +19,28 @@ import (
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
-	"github.com/oncelog/oncelog/node/place/s3"
-	"github.com/oncelog/oncelog/node/place/s3/s3test"
 )
 
 // restores breaks the place of the backups, and restores from it, while the nemesis breaks the cluster. The
 // place must have all that was reported as copied, and a restore must give the digest that a node had at the
 // same entry.
 type restores struct {
-	*chaos
+	*workload
 	random *rand.Rand
 	place  place.Place
 	// breakPlace keeps the place broken until ctx ends.
 	breakPlace func(ctx context.Context) error
 
 	outages, compared, inGaps int
-	err                       error
 }
 
-// backUp gives the nodes a place, before they start. Half of the seeds use a bucket.
-func (ch *chaos) backUp(t *testing.T) {
-	r := &restores{chaos: ch, random: rand.New(rand.NewPCG(ch.seed, 3))}
-	if ch.seed/2%2 == 0 {
-		r.useBucket(t)
-	} else {
+// configure gives the nodes the place. That is a directory, unless useBucket was called.
+func (r *restores) configure(t *testing.T, c *cluster.Cluster) {
+	if r.place == nil {
 		r.useDirectory(t)
 	}
-	for _, n := range ch.cluster.Nodes() {
+	for _, n := range c.Nodes() {
 		rig.Spec(n).BackupTo, rig.Spec(n).BackupEvery = r.place, 500*time.Millisecond
-	}
-	ch.restores = r
-}
-
-func (r *restores) useBucket(t *testing.T) {
-	server := s3test.Start(t)
-	server.Setenv(t)
-	var err error
-	r.place, err = s3.Open(s3test.Location, s3.Options{})
-	require.NoError(t, err)
-	r.breakPlace = func(ctx context.Context) error {
-		faults := []http.HandlerFunc{
-			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
-			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInsufficientStorage) },
-			func(w http.ResponseWriter, request *http.Request) { // the request takes effect, but seems to fail
-				server.Working.ServeHTTP(httptest.NewRecorder(), request)
-				w.WriteHeader(http.StatusBadRequest)
-			},
-			func(_ http.ResponseWriter, request *http.Request) {
-				_, _ = io.Copy(io.Discard, request.Body)
-				<-ctx.Done()
-				panic(http.ErrAbortHandler)
-			},
-		}
-		fault := faults[r.random.IntN(len(faults))]
-		// A node checks its last file before it writes. So if reads fail too, it hardly ever attempts a write.
-		onlyWrites := r.random.IntN(4) > 0
-		server.Break(func(w http.ResponseWriter, request *http.Request) {
-			if onlyWrites && request.Method != http.MethodPut {
-				server.Working.ServeHTTP(w, request)
-				return
-			}
-			fault(w, request)
-		})
-		<-ctx.Done()
-		server.Break(nil)
-		return nil
 	}
 }
 
@@ -113,21 +65,24 @@ func (r *restores) useDirectory(t *testing.T) {
 }
 
 func (r *restores) run(ctx context.Context) {
-	for r.err == nil && sleep.For(ctx, rig.Between(r.random, 0, time.Second)) {
+	for sleep.For(ctx, rig.Between(r.random, 0, r.traffic.size.restorePause)) {
 		begun := time.Now()
-		r.err = r.round(ctx)
+		if err := r.round(ctx); err != nil {
+			r.traffic.fault(err)
+			return
+		}
 		sleep.For(ctx, time.Since(begun)/2) // restores take longer as the log grows
 	}
 }
 
 func (r *restores) round(ctx context.Context) error {
-	moment, log, ok := momentOf(ctx, r.nemesis.any(r.random))
+	moment, log, ok := momentOf(ctx, r.anyNode())
 	if !ok {
 		return nil
 	}
 	if r.compared > 0 && r.random.IntN(2) == 0 {
 		length := rig.Between(r.random, 0, 4*time.Second)
-		r.nemesis.note("break the place of the backups for %s", length)
+		r.note("break the place of the backups for %s", length)
 		broken, mend := context.WithTimeout(ctx, length)
 		defer mend()
 		r.outages++
@@ -148,25 +103,27 @@ func (r *restores) round(ctx context.Context) error {
 	return nil
 }
 
+func (r *restores) anyNode() *cluster.Node { return oneOf(r.random, startedNodes(r.cluster)...) }
+
 // momentOf returns a node's state and the id of its log. ok is false if the node is down, or is being replaced.
 func momentOf(ctx context.Context, n *cluster.Node) (moment oncelog.Stats, log string, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
-	pid := n.PID()
+	run := n.Runs()
 	view, err := n.Client().Cluster(ctx)
 	if err != nil {
 		return moment, "", false
 	}
 	moment, err = n.Client().Stats(ctx, oncelog.Stale)
-	// Another process may have another log, so both answers must come from the same one.
-	return moment, view.ID, err == nil && n.PID() == pid
+	// Another run may have another log, so both answers must come from the same one.
+	return moment, view.ID, err == nil && n.Runs() == run
 }
 
 // reported returns what a random node says about the backups, and the id of its log.
 func (r *restores) reported(ctx context.Context) (_ oncelog.BackupStatus, log string) {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
-	view, err := r.nemesis.any(r.random).Client().Cluster(ctx)
+	view, err := r.anyNode().Client().Cluster(ctx)
 	if err != nil || view.Backup == nil {
 		return oncelog.BackupStatus{}, ""
 	}
@@ -212,13 +169,12 @@ func (r *restores) compare(ctx context.Context, reported oncelog.BackupStatus, w
 }
 
 // requireExact also restores the final state.
-func (r *restores) requireExact(t *testing.T) {
+func (r *restores) requireExact(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	require.NoError(t, r.err)
 	var final oncelog.Stats
 	var b oncelog.BackupStatus
-	require.NoError(t, r.cluster.Await(t.Context(), "the last entry to be copied", func(ctx context.Context) (err error) {
-		if final, err = r.cluster.Alive()[0].Client().Stats(ctx, oncelog.Linearizable); err != nil {
+	require.NoError(t, c.Await(t.Context(), "the last entry to be copied", func(ctx context.Context) (err error) {
+		if final, err = c.Alive()[0].Client().Stats(ctx, oncelog.Linearizable); err != nil {
 			return err
 		}
 		b, _ = r.reported(ctx)
@@ -229,6 +185,6 @@ func (r *restores) requireExact(t *testing.T) {
 	}))
 	require.NoError(t, r.compare(t.Context(), b, final))
 	require.NotRegexp(t, "has lost|another history", b.Warning)
-	t.Logf("backups to %s: %d outages, %d restores with the cluster's digest, %d moments in gaps",
+	r.note("backups to %s: %d outages, %d restores with the cluster's digest, %d moments in gaps",
 		r.place, r.outages, r.compared, r.inGaps)
 }

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -59,7 +57,7 @@ func (w *wallets) run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { w.rebuild(ctx) })
 	running.Go(func() { w.change(ctx) })
-	for i := range payers {
+	for i := range w.size.payers {
 		running.Go(func() {
 			for p := w.payer(i); sleep.For(ctx, spendingRound-w.Now()%spendingRound); {
 				p.act(ctx)
@@ -102,7 +100,7 @@ func (p *payer) act(ctx context.Context) {
 		b.Customer = fmt.Sprint("n", generation, "-", p.random.IntN(4))
 		p.moveToThePresent(&b)
 	}
-	b.Revised = b.Expires == "" && p.random.IntN(2) == 0 && p.wallets.isRevised.Load() && !isMixed()
+	b.Revised = b.Expires == "" && p.random.IntN(2) == 0 && p.wallets.isRevised.Load()
 	p.sent++
 	e := b.Event(fmt.Sprint(p.name, "-", p.sent))
 	if holds && b.Expires == "" {
@@ -204,6 +202,7 @@ func (w *wallets) finish(t *testing.T, c *cluster.Cluster) {
 			return nil
 		}))
 	}
+	w.finishChange(t, c)
 }
 
 // requireBalanced reads each balance at each node, and checks all that the clients saw against the log.
@@ -225,8 +224,12 @@ func (w *wallets) requireBalanced(t *testing.T, c *cluster.Cluster) {
 	require.NoError(t, history.CheckBalances(log, w.sightings))
 	w.requireSameMonths(t, c, log)
 	w.requireRevised(t, c, customers)
-	t.Logf("balances: %d customers with %d events; %d reads and refusals were checked, %d of them on rebuilt balances",
-		len(customers), len(log), len(w.sightings), w.rebuiltReads)
+}
+
+// String describes what was checked.
+func (w *wallets) String() string {
+	return fmt.Sprintf("balances: %d reads and refusals, %d of them on rebuilt balances; changes that got not_ready: %d",
+		len(w.sightings), w.rebuiltReads, w.earlyChanges)
 }
 
 // The days are in the past and come in random order, so much of the usage needs archived allowances.

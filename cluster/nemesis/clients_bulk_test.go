@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -17,7 +15,7 @@ const loaders = 6
 // loadInBursts has several clients send large batches together, until ctx ends. So bulk waits on the leader, and the
 // checks of the other clients overtake it. first is the number of the first client.
 func (tr *traffic) loadInBursts(ctx context.Context, first int) {
-	var all [loaders]*asker
+	all := make([]*asker, tr.size.loaders)
 	for i := range all {
 		all[i] = tr.asker(first + i)
 	}

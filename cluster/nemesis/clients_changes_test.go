@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -52,7 +50,7 @@ func nthChange(n int) oncelog.MeterChange {
 // finishChange makes one change if faults have hit all attempts, which can happen in a short run.
 func (w *wallets) finishChange(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	if isMixed() || w.isRevised.Load() {
+	if w.isRevised.Load() {
 		return
 	}
 	require.NoError(t, c.Await(t.Context(), "a change of the balance", func(ctx context.Context) error {
@@ -76,6 +74,5 @@ func (w *wallets) requireRevised(t *testing.T, c *cluster.Cluster, customers map
 		m, err = log.Meter(ctx, history.WalletMeter.Name, oncelog.Linearizable)
 		return err
 	}))
-	t.Logf("the balance has %d revisions; %d changes got not_ready", len(m.Revisions), w.earlyChanges)
-	require.True(t, isMixed() || m.Protected && len(m.Revisions) > 1, "the balance has changed")
+	require.True(t, m.Protected && len(m.Revisions) > 1, "the balance has changed")
 }

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -55,8 +53,8 @@ var (
 const salesPeriod = 72 * time.Hour
 
 // giveColumnsToTwoNodes leaves n1 with columns and an index, n2 with only columns, and n3 with only an index.
-func giveColumnsToTwoNodes(c *cluster.Cluster) {
-	for _, n := range c.Nodes()[:2] {
+func giveColumnsToTwoNodes(_ *testing.T, c *cluster.Cluster) {
+	for _, n := range c.Nodes()[:min(2, len(c.Nodes()))] {
 		rig.Spec(n).Columns = salesFields
 	}
 }
@@ -66,11 +64,8 @@ func hasColumns(n *cluster.Node) bool { return rig.Spec(n).Columns != nil }
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
 
 // someOf returns up to most different choices.
-func someOf(random *rand.Rand, most int, choices ...string) (some []string) {
-	for _, i := range random.Perm(len(choices))[:random.IntN(most+1)] {
-		some = append(some, choices[i])
-	}
-	return some
+func someOf(random *rand.Rand, most int, choices ...string) []string {
+	return pick(random, random.IntN(most+1), choices)
 }
 
 func (r *reports) run(ctx context.Context) {

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -26,9 +24,7 @@ const (
 	holders = 24
 	// Each round has fewer new jobs than there are holders. Each customer gets a new allowance after two
 	// rounds, which isn't enough for all of its jobs.
-	jobsPerRound = 12
 	jobCustomers = 2
-	jobAllowance = 35
 	// longTTL outlasts every run, so only a settlement or a release can end such a hold.
 	longTTL = oncelog.MaxHoldTTL
 )
@@ -43,7 +39,7 @@ func (j jobs) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	const first = testsOwn + 3 + spenders
-	for i := range holders {
+	for i := range j.size.holders {
 		running.Go(func() {
 			w := jobWorker{spender{asker: j.asker(first + i)}}
 			for sleep.For(ctx, spendingRound-j.Now()%spendingRound) {
@@ -59,7 +55,7 @@ type jobWorker struct{ spender }
 // nextJob returns the settlement of a job of this round. Sometimes it returns an earlier job, which may be
 // paid, or whose hold may be about to expire. The key determines the row and the cost.
 func (w *jobWorker) nextJob() history.Operation {
-	round, number := int(w.Now()/spendingRound), w.random.IntN(jobsPerRound)
+	round, number := int(w.Now()/spendingRound), w.random.IntN(w.size.holders/2)
 	if w.random.IntN(3) == 0 {
 		round = max(0, round-w.random.IntN(6))
 	}
@@ -71,7 +67,7 @@ func (w *jobWorker) nextJob() history.Operation {
 // serve makes one attempt at a job, under a new holder's name.
 func (w *jobWorker) serve(ctx context.Context, job history.Operation) {
 	if w.random.IntN(12) == 0 { // an event with a limit competes with the holds
-		job.Limit = jobAllowance
+		job.Limit = w.size.jobAllowance
 		w.insist(ctx, func() bool { return w.attempt(ctx, []history.Operation{job}) })
 		return
 	}
@@ -79,7 +75,7 @@ func (w *jobWorker) serve(ctx context.Context, job history.Operation) {
 	hold := job
 	hold.Holder, hold.TTL = fmt.Sprint(w.name, "-", w.sent), longTTL
 	// A few estimates are too low.
-	hold.Amount, hold.Limit = job.Amount-1+w.random.IntN(7), jobAllowance
+	hold.Amount, hold.Limit = job.Amount-1+w.random.IntN(7), w.size.jobAllowance
 	vanishes := w.random.IntN(5) == 0
 	if vanishes || w.random.IntN(4) == 0 {
 		hold.TTL = rig.Between(w.random, oncelog.MinHoldTTL, 2*time.Second).Round(time.Millisecond)
@@ -215,7 +211,6 @@ func (j jobs) requireSettled(t *testing.T, c *cluster.Cluster) {
 			require.Equal(t, "0", totals.Rows[0].Values[1].String(), "%s: what stays held in %s", n, name)
 		}
 	}
-	require.NoError(t, j.checkEveryOutcome(t, c))
 }
 
 // checkEveryOutcome returns an error unless the workers have got every response, and holds have ended in every way.

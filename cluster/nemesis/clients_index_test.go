@@ -1,11 +1,10 @@
-//go:build long
-
 package nemesis
 
 import (
 	"context"
 	"fmt"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -25,7 +24,7 @@ type lookups struct {
 	compared int
 }
 
-func indexEveryOtherNode(c *cluster.Cluster) {
+func indexEveryOtherNode(_ *testing.T, c *cluster.Cluster) {
 	for i := 0; i < len(c.Nodes()); i += 2 {
 		rig.Spec(c.Nodes()[i]).Index = []string{"customer", "password"}
 	}

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -11,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
@@ -131,9 +128,7 @@ func (s *shipper) watchHorizon(ctx context.Context) {
 // finish stops retention, which would disturb the comparison of the nodes.
 func (s *shipper) finish(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	require.NoError(t, c.Await(t.Context(), "the end of retention", func(ctx context.Context) error {
-		return s.node().Client().SetRetention(ctx, oncelog.RetentionRule{Topic: linesRule.Topic, Forever: true})
-	}))
+	requireRule(t, c, oncelog.RetentionRule{Topic: linesRule.Topic, Forever: true})
 }
 
 // String describes what was checked.

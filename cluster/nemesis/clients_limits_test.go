@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -62,7 +60,7 @@ func (al *allowances) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	const first = testsOwn + 2
-	for i := range spenders {
+	for i := range al.size.spenders {
 		running.Go(func() {
 			s := spender{asker: al.asker(first + i)}
 			for sleep.For(ctx, spendingRound-al.Now()%spendingRound) {
@@ -112,7 +110,8 @@ func (s *spender) nextCharge() history.Operation {
 	s.sent++
 	o := history.Operation{Key: oncelog.Key{Topic: rig.UsageTopic, EventID: fmt.Sprint(s.name, "-", s.sent)}, Payload: otherPayload}
 	o.Row = fmt.Sprintf("c%d/%d", s.random.IntN(customers), s.Now()/(2*spendingRound))
-	o.Amount, o.Limit = 1+s.random.IntN(10), allowance+s.random.IntN(3)
+	// Fewer spenders spend more each, so that they still reach the limit.
+	o.Amount, o.Limit = 1+s.random.IntN(10*spenders/s.size.spenders), allowance+s.random.IntN(3)
 	if s.random.IntN(10) == 0 {
 		o.Amount = -o.Amount
 	}

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -10,39 +8,39 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
 // setThresholds gives thresholds to the meters of the allowances and the wallets, before their first events.
-func (ch *chaos) setThresholds(t *testing.T) {
+func (w *workload) setThresholds(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	hasNewRules := false // a mixed cluster has the old ones
+	hasNewRules := false
 	for name, thresholds := range map[string]oncelog.Thresholds{
 		rig.UsageMeter.Name: history.UsageThresholds, history.WalletMeter.Name: history.WalletThresholds,
 	} {
-		require.NoError(t, ch.cluster.Await(t.Context(), "the thresholds of "+name, func(ctx context.Context) error {
-			m, err := ch.cluster.Nodes()[0].Client().SetThresholds(ctx, name, thresholds)
+		require.NoError(t, c.Await(t.Context(), "the thresholds of "+name, func(ctx context.Context) error {
+			m, err := c.Nodes()[0].Client().SetThresholds(ctx, name, thresholds)
 			hasNewRules = hasNewRules || m.NewRules
 			return err
 		}))
 	}
-	ch.notices = history.NewNotices(rig.UsageMeter.Name, hasNewRules)
+	w.notices = history.NewNotices(rig.UsageMeter.Name, hasNewRules)
 }
 
 // requireNotices compares the log's notices with a replay of its other events, and then adds them to the history.
-func (ch *chaos) requireNotices(t *testing.T) {
+func (w *workload) requireNotices(t *testing.T) {
 	t.Helper()
 	var log []oncelog.Record
 	q := oncelog.Query{Topics: append(history.RevisedWallet.AllTopics(), rig.UsageTopic, history.NoticeTopic)}
-	for r, err := range ch.cluster.Alive()[0].Client().Events(t.Context(), q, oncelog.Linearizable) {
+	for r, err := range w.cluster.Alive()[0].Client().Events(t.Context(), q, oncelog.Linearizable) {
 		require.NoError(t, err)
 		log = append(log, r)
 	}
-	require.NoError(t, ch.notices.Check(log))
-	t.Log(ch.notices)
-	require.Positive(t, ch.notices.Total, "the spenders crossed thresholds")
-	ch.traffic.addNotices(ch.notices.Causes)
+	require.NoError(t, w.notices.Check(log))
+	w.note("%s", w.notices)
+	w.traffic.addNotices(w.notices.Causes)
 }
 
 // addNotices records each notice as if it was sent with the first attempt at its cause, and got no response. The checks

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -47,6 +45,8 @@ type rates struct {
 	// These count the comparisons, the reads of expired windows, the horizons seen, and the events that were too late.
 	compared, gone, horizons int
 	late                     atomic.Int64
+	// full counts the rows that have reached their limit.
+	full int
 }
 
 // race is one turn.
@@ -81,7 +81,7 @@ func (r *rates) runRace(ctx context.Context, c *race) {
 	defer stop()
 	var running sync.WaitGroup
 	defer running.Wait()
-	for i := range racers {
+	for i := range r.size.racers {
 		running.Go(func() {
 			a := r.traffic.asker(r.name + 1 + i)
 			for n := 0; sleep.For(ctx, rig.Between(a.random, 0, 400*time.Millisecond)); n++ {
@@ -175,8 +175,8 @@ func (r *rates) compare(ctx context.Context, n *cluster.Node, c *race, totals on
 	}
 }
 
-// requireWithinLimits scans all windows, including the expired ones. It returns how many rows are full.
-func (r *rates) requireWithinLimits(t *testing.T, c *cluster.Cluster) (full int) {
+// requireWithinLimits scans all windows, including the expired ones.
+func (r *rates) requireWithinLimits(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	for _, race := range r.races {
 		all := race.meter.Aggregation()
@@ -186,11 +186,10 @@ func (r *rates) requireWithinLimits(t *testing.T, c *cluster.Cluster) (full int)
 		for _, row := range scan.Rows {
 			require.LessOrEqual(t, row.Count, race.most, "%s: %v", race.meter.Name, row)
 			if row.Count == race.most {
-				full++
+				r.full++
 			}
 		}
 	}
-	return full
 }
 
 // String describes what was checked.

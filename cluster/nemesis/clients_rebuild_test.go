@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -22,9 +20,6 @@ const rebuiltReads = 50
 
 func rebuiltWallet(name string) oncelog.Meter {
 	m := history.RevisedWallet
-	if isMixed() {
-		m = history.WalletMeter
-	}
 	m.Name, m.After = name, new(uint64(0))
 	return m
 }

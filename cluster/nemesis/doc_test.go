@@ -1,11 +1,11 @@
-// Package nemesis breaks a cluster of processes at random while clients use it, and then checks the history
-// of their requests. "make chaos" runs it.
+// Package nemesis breaks clusters at random while clients use them, and then checks the history of their requests.
+// The package has only tests. Two of them share the same clients and checks:
 //
-// Start with TestNemesis in random_faults_long_test.go. The faults_ files have what can go wrong. The traffic
-// files have the clients that publish and read, and the clients_ files have those of the other features.
-// A few more tests use the same parts for one particular fault.
+//   - TestSimulation runs nodes in this process, on virtual time. "make simulate" runs it, and the simulation_ files
+//     have its parts.
+//   - TestNemesis in random_faults_long_test.go runs processes in real time, and needs "-tags long". "make chaos" runs
+//     it, and the nemesis_ and faults_ files have its parts.
 //
-// The package has only tests, which need "-tags long".
-//
-// This file has no build tag, so that "go list" and "make test-long" find the package.
+// workload_test.go lists the clients. The traffic files have those that publish and read, and the clients_ files have
+// those of the other features. A few more tests use the same parts for one particular fault.
 package nemesis

@@ -78,7 +78,7 @@ func testFounding(t *testing.T, random *rand.Rand) {
 		sleep.For(ctx, rig.Between(random, 0, time.Second))
 		require.NoError(t, c.Nodes()[i].Start())
 	}
-	require.NoError(t, newNemesis(c, func(string) {}).heal(ctx))
+	require.NoError(t, restartAll(ctx, c))
 	require.Equal(t, founded, rig.RequireOneCluster(t, c))
 	require.NoError(t, c.Check(ctx))
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
@@ -97,7 +96,7 @@ func (m *nemesis) chosen(all []fault) []fault {
 func (m *nemesis) lane(ctx context.Context, random *rand.Rand, kinds []fault, resumes func(context.Context) error) {
 	for len(kinds) > 0 {
 		for _, i := range random.Perm(len(kinds)) {
-			if !sleep.For(ctx, rig.Between(random, 200*time.Millisecond, 1500*time.Millisecond)) || m.err() != nil {
+			if !sleep.For(ctx, rig.Between(random, 200*time.Millisecond, 1500*time.Millisecond)) || m.hasFoundABug() {
 				return
 			}
 			m.bring(ctx, random, kinds[i], resumes)
@@ -135,8 +134,7 @@ func (m *nemesis) took(name string) {
 func (m *nemesis) publish(ctx context.Context, n *cluster.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
-	answer := m.traffic.asker(testsOwn).publish(ctx, n, 1)
-	return answer == history.Stored || answer == history.Duplicate
+	return m.traffic.asker(testsOwn).isAcceptedBy(ctx, n)
 }
 
 // note logs what happens.
@@ -150,6 +148,9 @@ func (m *nemesis) err() error {
 	defer m.mu.Unlock()
 	return errors.Join(m.failed...)
 }
+
+// hasFoundABug reports whether more faults would only delay the report.
+func (m *nemesis) hasFoundABug() bool { return m.err() != nil || m.traffic.err() != nil }
 
 // total returns the number of faults so far, and the number of their kinds.
 func (m *nemesis) total() (total, kinds int) {
@@ -173,9 +174,7 @@ func (m *nemesis) String() string {
 }
 
 // started returns the nodes that have been started.
-func (m *nemesis) started() []*cluster.Node {
-	return slices.DeleteFunc(slices.Clone(m.cluster.Nodes()), func(n *cluster.Node) bool { return !rig.Started(n) })
-}
+func (m *nemesis) started() []*cluster.Node { return startedNodes(m.cluster) }
 
 // startedBut returns the nodes that have been started, except for some.
 func (m *nemesis) startedBut(but ...*cluster.Node) []*cluster.Node {
@@ -232,14 +231,4 @@ func (m *nemesis) settle(ctx context.Context, random *rand.Rand) {
 		for rig.CheckReady(ctx, n) != nil && sleep.For(ctx, poll.Interval) {
 		}
 	}
-}
-
-// heal starts all nodes that are down, and waits until all nodes are ready and have a vote.
-func (m *nemesis) heal(ctx context.Context) error {
-	if err := m.cluster.Start(ctx); err != nil {
-		return err
-	}
-	return m.cluster.Await(ctx, "every node to be a member once, with a vote", func(ctx context.Context) error {
-		return poll.Each(m.cluster.Alive(), func(n *cluster.Node) error { return rig.CheckVotes(ctx, n, m.started(), "") })
-	})
 }

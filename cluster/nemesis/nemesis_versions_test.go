@@ -10,15 +10,11 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-// isMixed reports whether TestNemesis runs on a cluster that is halfway through an upgrade. Its clients must then do
-// without what the last release lacks.
-func isMixed() bool { return os.Getenv("ONCELOG_MIXED") != "" }
-
-// mixVersions gives n2 the last release, if the cluster is mixed. The nodes' digests then show whether both versions
+// mixVersions gives n2 the last release, if ONCELOG_MIXED is set. The nodes' digests then show whether both versions
 // compute the same state.
 func (ch *chaos) mixVersions(t *testing.T) {
 	t.Helper()
-	if !isMixed() {
+	if os.Getenv("ONCELOG_MIXED") == "" {
 		return
 	}
 	older := ch.cluster.Nodes()[1]

@@ -41,7 +41,7 @@ func TestLongPartition(t *testing.T) {
 	length := partitionTime(t)
 	ch := newChaos(t, rig.Seed(t))
 	random := rand.New(rand.NewPCG(ch.seed, 0))
-	ch.underLoad(t, func(ctx context.Context) {
+	ch.run(t, func(ctx context.Context) {
 		links, err := ch.cluster.Links(ctx)
 		require.NoError(t, err)
 		apart := ch.nemesis.leader(ctx, random)
@@ -96,7 +96,7 @@ func (ch *chaos) wholeAgain(t *testing.T, after string) {
 			return nil
 		})
 	}))
-	require.NoError(t, ch.nemesis.heal(t.Context()))
+	require.NoError(t, restartAll(t.Context(), ch.cluster))
 	t.Logf("after %s: all ready after %s, all seen alive after %s", after, ready.Round(time.Millisecond), time.Since(healed).Round(time.Millisecond))
 }
 
@@ -106,7 +106,7 @@ func TestLeaderPausedForFourSeconds(t *testing.T) {
 	t.Parallel()
 	ch := newChaos(t, rig.Seed(t))
 	random := rand.New(rand.NewPCG(ch.seed, 0))
-	ch.underLoad(t, func(ctx context.Context) {
+	ch.run(t, func(ctx context.Context) {
 		ch.await(t, "events to be stored", 50, history.Stored)
 		old := ch.nemesis.leader(ctx, random)
 		require.NoError(t, old.Pause())

@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -20,8 +18,8 @@ import (
 func (tr *traffic) readBack(ctx context.Context, nodes []*cluster.Node) error {
 	keys := make(map[oncelog.Key]bool)
 	for _, o := range tr.All() {
-		// Secrets are erased, and lines are removed.
-		if o.Request == history.AskPublish && o.Key.Topic != rig.SecretTopic && o.Key.Topic != linesRule.Topic {
+		// Secrets are erased, and retention removes other events.
+		if o.Request == history.AskPublish && o.Key.Topic != rig.SecretTopic && !hasRetention(o.Key.Topic) {
 			keys[o.Key] = true
 		}
 	}
@@ -35,6 +33,8 @@ func (tr *traffic) readBack(ctx context.Context, nodes []*cluster.Node) error {
 	return tr.lookUp(ctx, nodes, keys, held)
 }
 
+func hasRetention(topic string) bool { return topic == linesRule.Topic || topic == agingRule.Topic }
+
 // readNode reads all events of a node, and returns them by key.
 func (tr *traffic) readNode(ctx context.Context, n *cluster.Node, keys map[oncelog.Key]bool) (map[oncelog.Key]history.Operation, error) {
 	request := history.Operation{Client: testsOwn, Node: n.Name(), Request: history.AskRead, Call: tr.Now()}
@@ -44,7 +44,7 @@ func (tr *traffic) readNode(ctx context.Context, n *cluster.Node, keys map[oncel
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%s: read back: %w", n, err)
-		case r.Topic == linesRule.Topic:
+		case hasRetention(r.Topic):
 			continue
 		case !keys[r.Key()]:
 			return nil, fmt.Errorf("exactly-once storage %w: %s holds event %d, %v, which nobody has published", cluster.ErrBroken, n, r.ID, r.Key())

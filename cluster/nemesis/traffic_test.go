@@ -1,5 +1,3 @@
-//go:build long
-
 package nemesis
 
 import (
@@ -28,6 +26,7 @@ type traffic struct {
 	*history.Recorder
 	nodes []*cluster.Node
 	seed  uint64
+	size  sizes
 	// reads is the consistency of the reads that the history records as linearizable. It differs
 	// from oncelog.Linearizable only in the test of the checks themselves.
 	reads oncelog.Consistency
@@ -50,11 +49,26 @@ type traffic struct {
 	faults   []error
 }
 
-func newTraffic(nodes []*cluster.Node, seed uint64) *traffic {
+// sizes say how much load the clients cause. No number of clients exceeds that in fullSize.
+type sizes struct {
+	// pause is the longest pause between two requests of a client, and restorePause between two restores.
+	pause, restorePause                        time.Duration
+	spenders, holders, payers, racers, loaders int
+	// jobAllowance is the limit that the holders race for.
+	jobAllowance int
+}
+
+// fullSize keeps real nodes busy.
+var fullSize = sizes{
+	pause: 50 * time.Millisecond, restorePause: time.Second,
+	spenders: spenders, holders: holders, payers: payers, racers: racers, loaders: loaders, jobAllowance: 35,
+}
+
+func newTraffic(nodes []*cluster.Node, seed uint64, size sizes) *traffic {
 	patiences := []time.Duration{300 * time.Millisecond, time.Second, 4 * time.Second, 9 * time.Second}
 	return &traffic{
-		Recorder: history.NewRecorder(), nodes: nodes, seed: seed, patiences: patiences,
-		lines: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
+		Recorder: history.NewRecorder(), nodes: nodes, seed: seed, size: size, patiences: patiences,
+		lines: rig.HTTPClient(nodes[0]),
 	}
 }
 
@@ -65,10 +79,8 @@ const (
 	// times each key is published.
 	keysInUse          = 8
 	publicationsPerKey = 5
-	// trafficClients is the number of clients. clientPause is the longest pause between two
-	// requests of a client.
+	// trafficClients is the number of clients.
 	trafficClients = 32
-	clientPause    = 50 * time.Millisecond
 	// testsOwn is the number of the test's own client.
 	testsOwn = trafficClients
 )
@@ -101,12 +113,12 @@ func payloadOf(text []byte) byte {
 
 // run sends requests until ctx ends, and returns when all of them have a response or have timed
 // out.
-func (tr *traffic) run(ctx context.Context, clients int) {
+func (tr *traffic) run(ctx context.Context) {
 	var asking sync.WaitGroup
-	for i := range clients {
+	for i := range trafficClients {
 		asking.Go(func() {
 			c := tr.asker(i)
-			for sleep.For(ctx, rig.Between(c.random, 0, clientPause)) {
+			for sleep.For(ctx, rig.Between(c.random, 0, tr.size.pause)) {
 				c.ask(context.WithoutCancel(ctx))
 			}
 		})
@@ -207,6 +219,27 @@ func (a *asker) compose(n *cluster.Node, size int, variants ...byte) ([]history.
 // publish sends events in one request, and returns the outcome of the last one.
 func (a *asker) publish(ctx context.Context, n *cluster.Node, size int) history.Outcome {
 	return a.publishAll(ctx, n, size, 0, 1)
+}
+
+// isAcceptedBy reports whether a node acknowledges an event before ctx ends.
+func (a *asker) isAcceptedBy(ctx context.Context, n *cluster.Node) bool {
+	outcome := a.publish(ctx, n, 1)
+	return outcome == history.Stored || outcome == history.Duplicate
+}
+
+// publishOwn sends an event of another topic to a random node once, and returns its position, or 0 without a receipt.
+func (a *asker) publishOwn(ctx context.Context, e oncelog.Event) uint64 {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	n := a.node()
+	o := a.begin(n, history.AskPublish)
+	receipt, err := n.Client().Publish(ctx, e)
+	o.Key, o.Payload, o.Back, o.Outcome = e.Key(), otherPayload, a.Now(), a.outcome(err)
+	if err == nil {
+		o.ID, o.Conflict, o.Outcome = receipt.ID, receipt.Conflict, outcomeOf[receipt.Status]
+	}
+	a.Add(o)
+	return o.ID
 }
 
 // publishBulk sends a batch of events with large payloads.

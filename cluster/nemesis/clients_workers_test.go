@@ -1,0 +1,184 @@
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/testenv"
+)
+
+const (
+	taskTopic = "task"
+	teamName  = "team"
+	teamSize  = 2
+	taskKeys  = 5
+)
+
+var (
+	allTasks     = oncelog.Query{Topics: []string{taskTopic}}
+	teamSettings = oncelog.ConsumerSettings{Topics: allTasks.Topics, Key: "/payload/key", Lanes: 3, Lease: 2 * time.Second}
+)
+
+// team is a publisher of tasks, and a consumer's workers that sometimes fail or die. Each task must be done at least
+// once, and must not begin before the earlier tasks with its key are done. A live stream must deliver each task once, in
+// order. The workers and the stream use all nodes, and retry. They need a simulated network.
+type team struct {
+	*asker
+	cluster *cluster.Cluster
+	// streamed has the positions that the stream has delivered.
+	streamed []uint64
+
+	// guard guards the fields below. begun and done have the first such time of each task, by its position.
+	guard       sync.Mutex
+	begun, done map[uint64]time.Time
+	// repeated counts how often a task was begun or done again.
+	repeated int
+}
+
+func (m *team) start(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	m.begun, m.done = make(map[uint64]time.Time), make(map[uint64]time.Time)
+	require.NoError(t, c.Await(t.Context(), "a consumer", func(ctx context.Context) error {
+		_, err := c.Nodes()[0].Client().Consumer(ctx, teamName, teamSettings)
+		return err
+	}))
+}
+
+func (m *team) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { m.follow(ctx) })
+	for i := range teamSize {
+		running.Go(func() {
+			for random := m.traffic.asker(m.name + 1 + i).random; ctx.Err() == nil; {
+				life, die := context.WithTimeout(ctx, rig.Between(random, time.Second, 20*time.Second))
+				running.Go(func() { m.work(life) })
+				<-life.Done()
+				die()
+			}
+		})
+	}
+	for number := 0; sleep.For(ctx, rig.Between(m.random, 0, 500*time.Millisecond)); number++ {
+		e := rig.Event(taskTopic, strconv.Itoa(number))
+		e.Payload = fmt.Appendf(nil, `{"key":%d}`, m.random.IntN(taskKeys))
+		m.publishOwn(ctx, e)
+	}
+}
+
+// connect returns the client of a process that is killed when life ends.
+func (m *team) connect(life context.Context) (*client.Client, error) {
+	host := rig.Spec(m.nodes[0]).Hosts(launch.ClientHost)
+	context.AfterFunc(life, host.Kill)
+	return m.cluster.Client(client.WithDialer(host.DialContext), client.WithLogger(slog.New(slog.DiscardHandler)),
+		client.WithTimeout(rig.Patience))
+}
+
+// work is the life of one worker.
+func (m *team) work(life context.Context) {
+	err := m.runConsumer(life)
+	if life.Err() == nil {
+		m.fault(fmt.Errorf("a worker has ended: %w", err))
+	}
+}
+
+func (m *team) runConsumer(life context.Context) error {
+	log, err := m.connect(life)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	consumer, err := log.Consumer(life, teamName, teamSettings)
+	if err != nil {
+		return err
+	}
+	return consumer.Run(life, func(_ context.Context, d client.Delivery) error { return m.handle(life, d) })
+}
+
+func (m *team) handle(life context.Context, d client.Delivery) error {
+	random := rand.New(rand.NewPCG(d.ID, d.Claim))
+	m.noteFirst(m.begun, d.ID)
+	if !sleep.For(life, rig.Between(random, time.Millisecond, 300*time.Millisecond)) {
+		return life.Err()
+	}
+	if d.Attempt < 3 && random.IntN(10) == 0 {
+		return errors.New("the task has failed")
+	}
+	m.noteFirst(m.done, d.ID)
+	return nil
+}
+
+func (m *team) noteFirst(times map[uint64]time.Time, position uint64) {
+	m.guard.Lock()
+	defer m.guard.Unlock()
+	if _, exists := times[position]; exists {
+		m.repeated++
+		return
+	}
+	times[position] = time.Now()
+}
+
+func (m *team) follow(ctx context.Context) {
+	log, err := m.connect(ctx)
+	if err != nil {
+		m.fault(err)
+		return
+	}
+	defer log.Close()
+	for r, err := range log.Follow(ctx, allTasks) {
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			m.fault(fmt.Errorf("a live stream has ended: %w", err))
+			return
+		}
+		m.streamed = append(m.streamed, r.ID)
+	}
+}
+
+// requireDone lets a last worker finish, and compares the log with what the workers and the stream got.
+func (m *team) requireDone(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	m.drain(t, c)
+	streamed, previous := m.streamed, make(map[string]uint64)
+	for r, err := range c.Alive()[0].Client().Events(t.Context(), allTasks, oncelog.Linearizable) {
+		require.NoError(t, err)
+		require.NotZero(t, m.done[r.ID], "the workers have skipped event %d", r.ID)
+		earlier := previous[string(r.Payload)]
+		require.False(t, m.begun[r.ID].Before(m.done[earlier]), "event %d has overtaken event %d", r.ID, earlier)
+		previous[string(r.Payload)] = r.ID
+		if len(streamed) > 0 {
+			require.Equal(t, r.ID, streamed[0], "the stream's next event")
+			streamed = streamed[1:]
+		}
+	}
+	require.Empty(t, streamed, "the stream has delivered events that aren't in the log")
+}
+
+func (m *team) drain(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	life, stop := context.WithCancel(t.Context())
+	var working sync.WaitGroup
+	defer working.Wait()
+	defer stop()
+	working.Go(func() { m.work(life) })
+	testenv.Eventually(t, func() bool {
+		state, err := c.Alive()[0].Client().ConsumerState(t.Context(), teamName)
+		return err == nil && state.Lag == 0
+	}, 5*time.Minute, time.Second, "the workers have caught up")
+}

@@ -1,0 +1,263 @@
+package nemesis
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+)
+
+// simulatedFault is a kind of fault. Unlike a fault of processes, it stays in place when strike returns.
+type simulatedFault struct {
+	name   string
+	strike func(s *simulation, victim *cluster.Node)
+	// isPossible is nil if the fault can hit any node at any time.
+	isPossible func(s *simulation, victim *cluster.Node) bool
+}
+
+var (
+	crashFault = simulatedFault{"crash", (*simulation).crash, isRunning}
+	clockFault = simulatedFault{"wrong clock", (*simulation).setClock, nil}
+
+	// nodeFaults can also hit a node that is alone.
+	nodeFaults = []simulatedFault{
+		crashFault,
+		{"crash and start", (*simulation).crashAndStart, isRunning},
+		{"stop", (*simulation).stop, isRunning},
+		{"machine vanishes", (*simulation).vanish, isRunning},
+		clockFault,
+		{"replies to clients lost", (*simulation).loseClientsReplies, isRunning},
+	}
+	networkFaults = []simulatedFault{
+		{"isolate", (*simulation).isolate, nil},
+		{"not heard", (*simulation).mute, nil},
+		{"hears nobody", (*simulation).deafen, nil},
+		{"cut one link", (*simulation).cutOneLink, nil},
+		{"cut one direction", (*simulation).cutOneDirection, nil},
+		{"split", (*simulation).split, nil},
+		{"delay", (*simulation).delay, nil},
+		{"throttle", (*simulation).throttle, nil},
+		{"reset", (*simulation).reset, isRunning},
+	}
+	clusterFaults = []simulatedFault{
+		{"crash all", (*simulation).crashAll, isRunning},
+		{"replace", (*simulation).replace, (*simulation).mayReplace},
+		{"handover", (*simulation).handOver, isRunning},
+		{"handover, then isolate", (*simulation).handOverAndIsolate, isRunning},
+		{"interrupt a copy", (*simulation).interruptCopy, (*simulation).mayNeedCopy},
+	}
+	foundingFaults = append([]simulatedFault{crashFault}, networkFaults...)
+)
+
+func isRunning(_ *simulation, n *cluster.Node) bool { return rig.Running(n) }
+
+// strike causes a fault and counts it, if it's possible.
+func (s *simulation) strike(f simulatedFault, victim *cluster.Node) {
+	if f.isPossible != nil && !f.isPossible(s, victim) {
+		return
+	}
+	s.note("%s: %s", f.name, victim)
+	s.faults[f.name]++
+	f.strike(s, victim)
+}
+
+func (s *simulation) crash(n *cluster.Node) { require.NoError(s.t, n.Crash(), n.Name()) }
+
+func (s *simulation) crashAndStart(n *cluster.Node) {
+	s.crash(n)
+	s.start(n)
+}
+
+func (s *simulation) crashAll(*cluster.Node) {
+	var crashing errgroup.Group
+	for _, n := range s.nodes.Nodes() {
+		crashing.Go(n.Crash)
+	}
+	require.NoError(s.t, crashing.Wait())
+}
+
+// stopTime is how long a node may take to stop cleanly. The units in cluster/deploy wait longer.
+const stopTime = 30 * time.Second
+
+func (s *simulation) stop(n *cluster.Node) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), stopTime)
+	defer cancel()
+	err := n.Stop(ctx)
+	// A node that is alone reports the changes that it couldn't copy while the place of its backups was broken.
+	if err != nil && s.plan.nodes == 1 && strings.Contains(err.Error(), filepath.Join(s.dir, "place")) {
+		s.note("  %v", err)
+		return
+	}
+	require.NoError(s.t, err)
+}
+
+// vanish is a crash that resets no connection, as when a machine is switched off.
+func (s *simulation) vanish(n *cluster.Node) {
+	s.isolate(n)
+	s.silenceForClients(n)
+	s.crash(n)
+}
+
+func (s *simulation) silenceForClients(n *cluster.Node) {
+	s.nodes.Network.Block(n.Name(), launch.ClientHost)
+	s.unhealthy[n] = true
+}
+
+func (s *simulation) loseClientsReplies(n *cluster.Node) {
+	s.silenceForClients(n)
+	s.pause(300 * time.Millisecond)
+	s.nodes.Network.Reset(n.Name(), launch.ClientHost)
+}
+
+// setClock moves a node's clock, which keeps that offset.
+func (s *simulation) setClock(n *cluster.Node) {
+	most := oneOf(s.random, time.Second, time.Minute, 10*time.Hour, 10*24*time.Hour)
+	offset := rig.Between(s.random, -most, most)
+	s.note("  by %s", offset)
+	s.clocks[n.Name()].Store(int64(offset))
+	s.aging.hasWrongClocks = true
+}
+
+func (s *simulation) silence(from, to *cluster.Node) {
+	s.nodes.Silence(from, to)
+	s.silenced[[2]*cluster.Node{from, to}] = true
+}
+
+func (s *simulation) cut(a, b *cluster.Node) {
+	s.silence(a, b)
+	s.silence(b, a)
+}
+
+func (s *simulation) mute(n *cluster.Node) {
+	for _, other := range s.others(n) {
+		s.silence(n, other)
+	}
+}
+
+func (s *simulation) deafen(n *cluster.Node) {
+	for _, other := range s.others(n) {
+		s.silence(other, n)
+	}
+}
+
+func (s *simulation) isolate(n *cluster.Node) {
+	s.mute(n)
+	s.deafen(n)
+}
+
+// partner returns another node, for a fault that needs two.
+func (s *simulation) partner(n *cluster.Node) *cluster.Node {
+	other := oneOf(s.random, s.others(n)...)
+	s.note("  to %s", other)
+	return other
+}
+
+func (s *simulation) cutOneLink(n *cluster.Node)      { s.cut(n, s.partner(n)) }
+func (s *simulation) cutOneDirection(n *cluster.Node) { s.silence(n, s.partner(n)) }
+
+// split puts a node into the largest minority. Sometimes, one node still reaches both sides.
+func (s *simulation) split(n *cluster.Node) {
+	nodes := append([]*cluster.Node{n}, pick(s.random, s.plan.nodes, s.others(n))...)
+	half, bridges := len(nodes)/2, s.random.IntN(2)
+	s.note("  %v from %v", nodes[:half], nodes[half+bridges:])
+	for _, a := range nodes[:half] {
+		for _, b := range nodes[half+bridges:] {
+			s.cut(a, b)
+		}
+	}
+}
+
+func (s *simulation) delay(n *cluster.Node) {
+	d := rig.Between(s.random, 0, oneOf(s.random, 20*time.Millisecond, 400*time.Millisecond))
+	s.note("  by %s", d)
+	s.nodes.Delay(n, d)
+	s.unhealthy[n] = true
+}
+
+func (s *simulation) throttle(n *cluster.Node) {
+	rate := 5000 + s.random.IntN(100_000)
+	s.note("  to %d bytes/s", rate)
+	for _, other := range s.others(n) {
+		s.nodes.Network.Throttle(n.Name(), other.Name(), rate)
+		s.nodes.Network.Throttle(other.Name(), n.Name(), rate)
+	}
+	s.unhealthy[n] = true
+	s.throttled[n] = true
+}
+
+func (s *simulation) reset(n *cluster.Node) {
+	for _, other := range s.others(n) {
+		s.nodes.Network.Reset(n.Name(), other.Name())
+	}
+}
+
+// handOver asks a node for a transfer of the leadership, and often returns while that is in progress.
+func (s *simulation) handOver(n *cluster.Node) {
+	patience := rig.Between(s.random, time.Millisecond, oneOf(s.random, 5*time.Millisecond, 300*time.Millisecond))
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	defer cancel()
+	_, _ = n.Client().TransferLeadership(ctx, s.partner(n).Name()) // other faults may prevent it
+}
+
+// handOverAndIsolate can leave a leader that doesn't know of its successor.
+func (s *simulation) handOverAndIsolate(n *cluster.Node) {
+	s.handOver(n)
+	s.isolate(n)
+}
+
+// replace starts a node with an empty directory, as a new member.
+func (s *simulation) replace(n *cluster.Node) {
+	s.crash(n)
+	id, err := rig.NodeID(n)
+	require.NoError(s.t, err)
+	s.replaced, s.replacedID = n, id
+	require.NoError(s.t, os.RemoveAll(n.Dir()))
+	s.start(n)
+}
+
+// mayReplace reports whether the cluster can lose a disk.
+func (s *simulation) mayReplace(*cluster.Node) bool { return !s.isReplacing() }
+
+// isReplacing reports whether any node may still count on the member that was last replaced.
+func (s *simulation) isReplacing() bool {
+	if s.replaced == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), 100*time.Millisecond)
+	defer cancel()
+	for _, n := range s.nodes.Nodes() {
+		if rig.CheckVotes(ctx, n, []*cluster.Node{s.replaced}, s.replacedID) != nil {
+			return true
+		}
+	}
+	s.replaced = nil
+	return false
+}
+
+func (s *simulation) mayNeedCopy(*cluster.Node) bool {
+	return s.plan.sendsCopies && s.plan.snapshotBytes > 0
+}
+
+// interruptCopy lets a node fall behind, and then breaks its slow links, or crashes it, while it receives a copy.
+func (s *simulation) interruptCopy(n *cluster.Node) {
+	s.heal()
+	s.crash(n)
+	s.pause(10 * time.Second)
+	s.throttle(n)
+	s.start(n)
+	waiting, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
+	defer cancel()
+	for rig.CheckReceiving(waiting, n) != nil && sleep.For(waiting, 100*time.Millisecond) {
+	}
+	s.pause(time.Second)
+	oneOf(s.random, s.reset, s.crashAndStart)(n)
+}

@@ -1,0 +1,102 @@
+package nemesis
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/node"
+)
+
+// plan is what a seed has picked. It has only a few features and kinds of faults, because runs with everything
+// turned on all look alike (Groce et al., "Swarm Testing", ISSTA 2012).
+type plan struct {
+	seed     uint64
+	nodes    int
+	features []string
+	size     sizes
+	faults   []simulatedFault
+	// foundingFaults strike before the cluster exists, and each of the rounds has one fault under load.
+	foundingFaults, rounds int
+	// snapshotBytes is 0 for the default. With sendsCopies, a leader keeps no entries for an absent member.
+	snapshotBytes int64
+	sendsCopies   bool
+	// mixesSettings gives each start of a node its own timeouts and memory, as during a rolling change.
+	mixesSettings bool
+}
+
+// smallSize leaves most of the CPU time for faults.
+var smallSize = sizes{
+	pause: 3 * time.Second, restorePause: 20 * time.Second,
+	spenders: 4, holders: 4, payers: 3, racers: 2, loaders: 2, jobAllowance: 14,
+}
+
+// plainPlan is for a test that causes its own faults.
+func plainPlan(t *testing.T, features ...string) plan {
+	t.Helper()
+	return plan{seed: rig.Seed(t), nodes: 3, features: features, size: smallSize}
+}
+
+func randomPlan(seed uint64) plan {
+	random := rand.New(rand.NewPCG(seed, 0))
+	p := plan{
+		seed: seed, nodes: oneOf(random, 1, 3, 3, 3, 3, 3, 5), size: smallSize,
+		foundingFaults: oneOf(random, 0, 0, 0, 4), rounds: oneOf(random, 40, 60, 80),
+		snapshotBytes: oneOf[int64](random, 0, 8<<10, 8<<10, 128<<10), sendsCopies: random.IntN(3) > 0,
+		mixesSettings: random.IntN(3) == 0,
+	}
+	p.size.pause = oneOf(random, 2*time.Second, 6*time.Second, 12*time.Second)
+	// Neighboring seeds have different main features, so that even a short run has them all.
+	all := new(workload).allFeatures()
+	main := all[seed%uint64(len(all))]
+	p.features = []string{main.name}
+	for _, f := range pick(random, oneOf(random, 0, 0, 1, 2), all) {
+		if f.name != main.name {
+			p.features = append(p.features, f.name)
+		}
+	}
+	possible := slices.Concat(nodeFaults, networkFaults, clusterFaults)
+	if p.nodes == 1 {
+		possible = nodeFaults
+		p.foundingFaults = 0
+	}
+	p.faults = pick(random, 3+random.IntN(5), possible)
+	if main.takesMinutes {
+		p.rounds = 200
+		if random.IntN(3) > 0 {
+			p.faults = append(p.faults, clockFault)
+		}
+	}
+	return p
+}
+
+// pick returns count different choices, or all if there are fewer.
+func pick[T any](random *rand.Rand, count int, choices []T) (picked []T) {
+	for _, i := range random.Perm(len(choices))[:min(count, len(choices))] {
+		picked = append(picked, choices[i])
+	}
+	return picked
+}
+
+func (p plan) configure(c *node.Config, random *rand.Rand) {
+	c.CacheBytes, c.FilterBytes, c.MemTableBytes = 1<<20, 64<<10, 1<<20
+	if p.snapshotBytes > 0 {
+		c.SnapshotBytes, c.TrailingBytes = p.snapshotBytes, 1
+	}
+	if p.sendsCopies {
+		c.CatchUpBytes = -1
+	}
+	if p.mixesSettings {
+		c.RaftProfile = oneOf(random, node.RaftFast, node.RaftDefault, node.RaftSlow)
+		c.KeyCacheBytes = oneOf[int64](random, 0, 8<<10, 1<<10)
+		c.DisableJournal = random.IntN(2) == 0
+	}
+}
+
+func (p plan) String() string {
+	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(p.features, ", "))
+}

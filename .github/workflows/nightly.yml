@@ -14,8 +14,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [chaos, fuzz, vulncheck, test-releases, race-all]
+        target: [simulate, chaos, fuzz, vulncheck, test-releases, race-all]
         include:
+          - { target: simulate, arguments: MINUTES=60 }
           # strace attaches to running nodes to make their disks slow or fail.
           - { target: chaos, rights: --cap-add SYS_PTRACE }
           - { target: test-releases, rights: --privileged }
@@ -32,12 +33,14 @@ jobs:
           persist-credentials: false
       - run: chown -R root:root .
       - run: .ci/install
-        if: matrix.target != 'fuzz' && matrix.target != 'vulncheck'
-      - run: make ${{ matrix.target }}
+        if: matrix.target != 'simulate' && matrix.target != 'fuzz' && matrix.target != 'vulncheck'
+      - run: make ${{ matrix.target }} ${{ matrix.arguments }}
       - name: Keep the nodes' output and data, or the input that failed
-        if: failure() && (matrix.target == 'chaos' || matrix.target == 'fuzz')
+        if: failure() && (matrix.target == 'simulate' || matrix.target == 'chaos' || matrix.target == 'fuzz')
         uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}
-          path: ${{ matrix.target == 'chaos' && '/tmp/oncelog-TestNemesis*' || '**/testdata/fuzz' }}
+          path: >-
+            ${{ matrix.target == 'simulate' && '/dev/shm/oncelog-*' ||
+            matrix.target == 'chaos' && '/tmp/oncelog-TestNemesis*' || '**/testdata/fuzz' }}
           retention-days: 14

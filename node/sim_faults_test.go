@@ -22,6 +22,7 @@ var simFaults = []simFault{
 	{"power loss during a copy", (*world).losePowerDuringCopy, makesCopies},
 	{"slow disk", (*world).slowDownDisk, anyShape},
 	{"stalled flushes", (*world).stallFlushes, makesNoCopies},
+	{"stalled flushes of a deposed leader", (*world).deposeStalledLeader, splitsRequests},
 	{"nearly full disk", (*world).useUpReserve, anyShape},
 	{"full disk", (*world).fillDisk, anyShape},
 	{"partition", func(w *world) { w.isolate(w.victims(1 + w.random.IntN(w.nodes/2))) }, hasPeers},
@@ -29,10 +30,11 @@ var simFaults = []simFault{
 	{"distant node", (*world).delayLinks, hasPeers},
 }
 
-func anyShape(shape) bool        { return true }
-func hasPeers(s shape) bool      { return s.nodes > 1 }
-func makesCopies(s shape) bool   { return hasPeers(s) && s.trailingBytes < longTrail }
-func makesNoCopies(s shape) bool { return hasPeers(s) && !makesCopies(s) }
+func anyShape(shape) bool         { return true }
+func hasPeers(s shape) bool       { return s.nodes > 1 }
+func makesCopies(s shape) bool    { return hasPeers(s) && s.trailingBytes < longTrail }
+func makesNoCopies(s shape) bool  { return hasPeers(s) && !makesCopies(s) }
+func splitsRequests(s shape) bool { return makesNoCopies(s) && s.payloadBytes == largeBytes }
 
 // upTo returns a positive duration of at most limit.
 func upTo(random *rand.Rand, limit time.Duration) time.Duration {
@@ -106,6 +108,30 @@ func (w *world) stallFlushes() {
 	m := w.victims(1)[0]
 	w.tell("the flushes of %s stall", m)
 	m.disk.flushes.shut()
+}
+
+// deposeStalledLeader leaves a node with a full Raft log, whose last entries were never committed. The node keeps
+// rejecting requests, and each rejection makes the new leader begin one entry earlier. So the first request that it
+// accepts can end before the entries that must be replaced. This fault ends all others.
+func (w *world) deposeStalledLeader() {
+	w.heal(0)
+	w.clients.requireService()
+	for _, m := range only(w.machines, (*machine).leads) {
+		w.tell("the flushes of %s stall for a minute", m)
+		m.disk.flushes.shut()
+		time.Sleep(10 * time.Second)
+		w.isolate([]*machine{m})
+		_ = w.clients.probe(w.t.Context(), m) // it fails, and leaves its entry behind
+		// Entries with a newer term never wait, so the node must learn the term from another election.
+		next := only(w.machines, (*machine).leads)
+		w.tell("%v lose power for 3s, and the network heals", next)
+		w.cutPower(next...)
+		w.network.Heal()
+		time.Sleep(3 * time.Second)
+		w.powerOn(next...)
+		time.Sleep(time.Minute)
+		m.disk.flushes.open()
+	}
 }
 
 func (w *world) useUpReserve() {

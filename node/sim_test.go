@@ -22,7 +22,7 @@ import (
 func TestSimulatedDisks(t *testing.T) {
 	t.Parallel()
 	var struck, reached tally
-	isLong := testenv.Simulate(t, 4, func(t *testing.T, seed uint64) {
+	isLong := testenv.Simulate(t, 3, func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, drawShape(seed), &reached)
 		faults := w.drawFaults()
 		for range 4 {
@@ -48,6 +48,9 @@ func TestSimulatedDisks(t *testing.T) {
 	}
 }
 
+// largeBytes is so large that a leader needs several requests for a dozen entries.
+const largeBytes = 256 << 10
+
 // longTrail is more than a seed publishes, so a node with that many TrailingBytes never truncates its Raft log.
 const longTrail = 1 << 30
 
@@ -55,12 +58,12 @@ func drawShape(seed uint64) shape {
 	random := rand.New(rand.NewPCG(seed, 0))
 	s := shape{
 		nodes:          pick(random, 1, 3, 3, 3, 5),
-		payloadBytes:   pick(random, 100, 100, 6<<10, 6<<10, 80<<10), // one page of the journal, several, or too many
+		payloadBytes:   pick(random, 100, 100, 6<<10, largeBytes), // one page of the journal, several, or too many
 		disableJournal: random.IntN(4) == 0,
-		trailingBytes:  pick[int64](random, 1, 1, longTrail),
+		trailingBytes:  pick[int64](random, 1, longTrail),
 		catchUpBytes:   pick[int64](random, -1, 1<<30),
 	}
-	s.snapshotBytes = int64(s.payloadBytes)*pick[int64](random, 4, 20) + 8<<10
+	s.snapshotBytes = min(int64(s.payloadBytes)*pick[int64](random, 4, 20)+8<<10, 2*largeBytes)
 	return s
 }
 

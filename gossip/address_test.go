@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -55,65 +56,70 @@ func TestTheAdvertisedAddressIsOneThatOthersReach(t *testing.T) {
 
 func TestANodeFollowsItsName(t *testing.T) {
 	t.Parallel()
-	var record atomic.Value
-	record.Store("127.0.0.2") // the node doesn't listen there
-	a := startNode(t, testConfig("a"))
-	cfg := testConfig("b", a.Addr())
-	cfg.AdvertiseAddr = "b.test:0"
-	cfg.lookUp = func(context.Context, string) ([]netip.Addr, error) {
-		return []netip.Addr{netip.MustParseAddr(record.Load().(string))}, nil
-	}
-	b := startNode(t, cfg)
-	await(t, a, "the stale address", func(members []Member) bool {
-		return slices.ContainsFunc(members, func(m Member) bool { return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") })
-	})
-
-	record.Store("127.0.0.1")
-	require.NoError(t, b.SetCluster("c"))
-	await(t, a, "the new address", func(members []Member) bool {
-		return slices.ContainsFunc(members, func(m Member) bool {
-			return m.GossipAddr == b.Addr() && m.Status == Alive && m.ClusterID == "c"
+	inBubble(t, func(t *testing.T) {
+		var record atomic.Value
+		record.Store("127.0.0.2") // the node doesn't listen there
+		a := startNode(t, testConfig("a"))
+		cfg := testConfig("b", a.Addr())
+		cfg.AdvertiseAddr = "b.test:0"
+		cfg.lookUp = func(context.Context, string) ([]netip.Addr, error) {
+			return []netip.Addr{netip.MustParseAddr(record.Load().(string))}, nil
+		}
+		b := startNode(t, cfg)
+		await(t, a, "the stale address", func(members []Member) bool {
+			return slices.ContainsFunc(members, func(m Member) bool { return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") })
 		})
+
+		record.Store("127.0.0.1")
+		require.NoError(t, b.SetCluster("c"))
+		await(t, a, "the new address", func(members []Member) bool {
+			return slices.ContainsFunc(members, func(m Member) bool {
+				return m.GossipAddr == b.Addr() && m.Status == Alive && m.ClusterID == "c"
+			})
+		})
+		awaitStatuses(t, b, "a=alive b=alive")
+		require.Equal(t, b.Addr(), b.AdvertisedAddr())
+		require.NoError(t, a.Close())
+		awaitStatuses(t, b, "a=failed b=alive")
 	})
-	awaitStatuses(t, b, "a=alive b=alive")
-	require.Equal(t, b.Addr(), b.AdvertisedAddr())
-	require.NoError(t, a.Close())
-	awaitStatuses(t, b, "a=failed b=alive")
 }
 
 func TestANodeOnlyMovesOnceProbesStop(t *testing.T) {
 	t.Parallel()
-	// Only the test probes, so the old address never seems dead.
-	neverProbing := func(m *memberlist.Config) {
-		quick(m)
-		m.ProbeInterval, m.ProbeTimeout = time.Hour, time.Minute
-	}
-	var record atomic.Value
-	record.Store("127.0.0.1")
-	cfg := testConfig("a")
-	cfg.tune = neverProbing
-	a := startNode(t, cfg)
-	cfg = testConfig("b", a.Addr())
-	cfg.tune, cfg.AdvertiseAddr = neverProbing, "b.test:0"
-	cfg.lookUp = func(context.Context, string) ([]netip.Addr, error) {
-		return []netip.Addr{netip.MustParseAddr(record.Load().(string))}, nil
-	}
-	b := startNode(t, cfg)
-	awaitStatuses(t, a, "a=alive b=alive")
-	awaitStatuses(t, b, "a=alive b=alive")
-	probed, longAgo := &b.list.Load().delegate.probed, time.Now().Add(-missedProbes*time.Hour)
+	inBubble(t, func(t *testing.T) {
+		// Only the test probes, so the old address never seems dead.
+		neverProbing := func(m *memberlist.Config) {
+			quick(m)
+			m.ProbeInterval, m.ProbeTimeout = time.Hour, time.Minute
+		}
+		var record atomic.Value
+		record.Store("127.0.0.1")
+		cfg := testConfig("a")
+		cfg.tune = neverProbing
+		a := startNode(t, cfg)
+		cfg = testConfig("b", a.Addr())
+		cfg.tune, cfg.AdvertiseAddr = neverProbing, "b.test:0"
+		cfg.lookUp = func(context.Context, string) ([]netip.Addr, error) {
+			return []netip.Addr{netip.MustParseAddr(record.Load().(string))}, nil
+		}
+		b := startNode(t, cfg)
+		awaitStatuses(t, a, "a=alive b=alive")
+		awaitStatuses(t, b, "a=alive b=alive")
+		probed, longAgo := &b.list.Load().delegate.probed, time.Now().Add(-missedProbes*time.Hour)
 
-	probed.Store(&longAgo)
-	_, err := a.list.Load().Ping("b", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(b.Addr())))
-	require.NoError(t, err)
-	record.Store("127.0.0.2")
-	require.False(t, b.followHost(t.Context()))
-	require.Equal(t, b.Addr(), b.AdvertisedAddr())
+		probed.Store(&longAgo)
+		_, err := a.list.Load().Ping("b", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(b.Addr())))
+		require.NoError(t, err)
+		synctest.Wait() // a check that began before the probe must not see the new record
+		record.Store("127.0.0.2")
+		require.False(t, b.followHost(t.Context()))
+		require.Equal(t, b.Addr(), b.AdvertisedAddr())
 
-	probed.Store(&longAgo)
-	await(t, a, "the new address", func(members []Member) bool {
-		return slices.ContainsFunc(members, func(m Member) bool {
-			return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") && m.Status == Alive
+		probed.Store(&longAgo)
+		await(t, a, "the new address", func(members []Member) bool {
+			return slices.ContainsFunc(members, func(m Member) bool {
+				return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") && m.Status == Alive
+			})
 		})
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/simnet"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -59,12 +60,34 @@ func testConfig(id string, join ...string) Config {
 	}
 }
 
+// networks has the *simnet.Network of each test that runs in inBubble.
+var networks sync.Map
+
+// inBubble runs a test on virtual time, where no probe is late by accident. Its nodes get a network in memory.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	testenv.Bubble(t, func(t *testing.T) {
+		networks.Store(t, simnet.New(t, 1))
+		defer networks.Delete(t)
+		test(t)
+	})
+}
+
+// networkOf returns the network of a test in inBubble, or nil. Each host is named after its node's id.
+func networkOf(t *testing.T) *simnet.Network {
+	stored, _ := networks.Load(t)
+	network, _ := stored.(*simnet.Network)
+	return network
+}
+
 // startNode starts a node on a port that no other test gets. The kernel could reuse the port of a
 // failed node for a node of another test. The other members keep contacting that port, so the two
 // clusters would merge.
 func startNode(t *testing.T, cfg Config) *Gossip {
 	t.Helper()
-	if cfg.BindAddr == anyPort {
+	if network := networkOf(t); network != nil {
+		cfg.Network = network.Host(cfg.Meta.ID)
+	} else if cfg.BindAddr == anyPort {
 		cfg.BindAddr = freeAddr(t)
 	}
 	g, err := Start(cfg)
@@ -122,36 +145,40 @@ func TestThreeNodesFindEachOther(t *testing.T) {
 
 func TestForget(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, testConfig("a"))
-	b := startNode(t, testConfig("b", a.Addr()))
-	awaitStatuses(t, a, "a=alive b=alive")
-	a.Forget("b")
-	awaitStatuses(t, a, "a=alive b=alive")
-	require.NoError(t, b.Close())
-	awaitStatuses(t, a, "a=alive b=failed")
-	a.Forget("b")
-	awaitStatuses(t, a, "a=alive")
+	inBubble(t, func(t *testing.T) {
+		a := startNode(t, testConfig("a"))
+		b := startNode(t, testConfig("b", a.Addr()))
+		awaitStatuses(t, a, "a=alive b=alive")
+		a.Forget("b")
+		awaitStatuses(t, a, "a=alive b=alive")
+		require.NoError(t, b.Close())
+		awaitStatuses(t, a, "a=alive b=failed")
+		a.Forget("b")
+		awaitStatuses(t, a, "a=alive")
+	})
 }
 
 func TestFailedNodeReturnsAtAnotherAddress(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, testConfig("a"))
-	b := startNode(t, testConfig("b", a.Addr()))
-	c := startNode(t, testConfig("c", a.Addr()))
-	awaitStatuses(t, b, "a=alive b=alive c=alive")
-	require.NoError(t, c.Close())
-	awaitStatuses(t, a, "a=alive b=alive c=failed")
-	awaitStatuses(t, b, "a=alive b=alive c=failed")
+	inBubble(t, func(t *testing.T) {
+		a := startNode(t, testConfig("a"))
+		b := startNode(t, testConfig("b", a.Addr()))
+		c := startNode(t, testConfig("c", a.Addr()))
+		awaitStatuses(t, b, "a=alive b=alive c=alive")
+		require.NoError(t, c.Close())
+		awaitStatuses(t, a, "a=alive b=alive c=failed")
+		awaitStatuses(t, b, "a=alive b=alive c=failed")
 
-	cfg := testConfig("c", a.Addr())
-	cfg.Meta.HTTPAddr = "127.0.0.1:99"
-	again := startNode(t, cfg)
-	for _, g := range []*Gossip{a, b} {
-		await(t, g, "c at its new addresses", func([]Member) bool {
-			m, _ := g.Lookup("c")
-			return m.Status == oncelog.Alive && m.GossipAddr == again.Addr() && m.HTTPAddr == "127.0.0.1:99"
-		})
-	}
+		cfg := testConfig("c", a.Addr())
+		cfg.Meta.HTTPAddr = "127.0.0.1:99"
+		again := startNode(t, cfg)
+		for _, g := range []*Gossip{a, b} {
+			await(t, g, "c at its new addresses", func([]Member) bool {
+				m, _ := g.Lookup("c")
+				return m.Status == oncelog.Alive && m.GossipAddr == again.Addr() && m.HTTPAddr == "127.0.0.1:99"
+			})
+		}
+	})
 }
 
 // A node that restarts quickly must wait until the others have detected that its old address is
@@ -173,22 +200,24 @@ func TestQuickRestartAtAnotherAddress(t *testing.T) {
 // must then try again soon, and not only after rejoinInterval.
 func TestAMovedNodeRejoinsSoon(t *testing.T) {
 	t.Parallel()
-	lazy := func(id string, join ...string) Config {
-		cfg := testConfig(id, join...)
-		cfg.RejoinInterval, cfg.tune = time.Hour, func(m *memberlist.Config) {
-			quick(m)
-			m.PushPullInterval = time.Hour
+	inBubble(t, func(t *testing.T) {
+		lazy := func(id string, join ...string) Config {
+			cfg := testConfig(id, join...)
+			cfg.RejoinInterval, cfg.tune = time.Hour, func(m *memberlist.Config) {
+				quick(m)
+				m.PushPullInterval = time.Hour
+			}
+			return cfg
 		}
-		return cfg
-	}
-	a := startNode(t, lazy("a"))
-	b := startNode(t, lazy("b", a.Addr()))
-	awaitStatuses(t, a, "a=alive b=alive")
-	require.NoError(t, b.Close())
-	moved := startNode(t, lazy("b", a.Addr()))
-	await(t, a, "b's new address", func([]Member) bool {
-		m, _ := a.Lookup("b")
-		return m.Status == oncelog.Alive && m.GossipAddr == moved.Addr()
+		a := startNode(t, lazy("a"))
+		b := startNode(t, lazy("b", a.Addr()))
+		awaitStatuses(t, a, "a=alive b=alive")
+		require.NoError(t, b.Close())
+		moved := startNode(t, lazy("b", a.Addr()))
+		await(t, a, "b's new address", func([]Member) bool {
+			m, _ := a.Lookup("b")
+			return m.Status == oncelog.Alive && m.GossipAddr == moved.Addr()
+		})
 	})
 }
 
@@ -212,55 +241,52 @@ func TestRestartAtTheSameAddressWithOtherMeta(t *testing.T) {
 // members again.
 func TestFailedMembersAreTriedAgain(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig("a")
-	cfg.BindAddr = freeAddr(t)
-	a := startNode(t, cfg)
-	b := startNode(t, testConfig("b", a.Addr()))
-	c := startNode(t, testConfig("c", b.Addr()))
-	awaitStatuses(t, c, "a=alive b=alive c=alive")
-	require.NoError(t, a.Close())
-	awaitStatuses(t, c, "a=failed b=alive c=alive")
-	require.NoError(t, b.Close())
-	awaitStatuses(t, c, "a=failed b=failed c=alive")
+	inBubble(t, func(t *testing.T) {
+		cfg := testConfig("a")
+		cfg.BindAddr = freeAddr(t)
+		a := startNode(t, cfg)
+		b := startNode(t, testConfig("b", a.Addr()))
+		c := startNode(t, testConfig("c", b.Addr()))
+		awaitStatuses(t, c, "a=alive b=alive c=alive")
+		require.NoError(t, a.Close())
+		awaitStatuses(t, c, "a=failed b=alive c=alive")
+		require.NoError(t, b.Close())
+		awaitStatuses(t, c, "a=failed b=failed c=alive")
 
-	again := startNode(t, cfg)
-	// Whether the seed also lists b depends on the old messages that c still had to send.
-	await(t, again, "a and c as the only live members", func(members []Member) bool {
-		alive := ""
-		for _, m := range members {
-			if m.Status == oncelog.Alive {
-				alive += m.ID
+		again := startNode(t, cfg)
+		// Whether the seed also lists b depends on the old messages that c still had to send.
+		await(t, again, "a and c as the only live members", func(members []Member) bool {
+			alive := ""
+			for _, m := range members {
+				if m.Status == oncelog.Alive {
+					alive += m.ID
+				}
 			}
-		}
-		return alive == "ac"
+			return alive == "ac"
+		})
+		awaitStatuses(t, c, "a=alive b=failed c=alive")
 	})
-	awaitStatuses(t, c, "a=alive b=failed c=alive")
 }
 
 func TestLeaveIsNotAFailure(t *testing.T) {
 	t.Parallel()
-	// On a busy machine, quick probes can make b believe that the others have failed. It then has
-	// nobody to tell.
-	trusting := func(id string, join ...string) Config {
-		cfg := testConfig(id, join...)
-		cfg.tune = func(m *memberlist.Config) { quick(m); m.ProbeInterval = time.Hour }
-		return cfg
-	}
-	a := startNode(t, trusting("a"))
-	b := startNode(t, trusting("b", a.Addr()))
-	c := startNode(t, trusting("c", a.Addr()))
-	for _, g := range []*Gossip{a, b, c} {
-		awaitStatuses(t, g, "a=alive b=alive c=alive")
-	}
-	require.NoError(t, b.Leave(t.Context()))
-	require.ErrorIs(t, b.Leave(t.Context()), ErrClosed)
-	require.ErrorIs(t, b.SetCluster("x"), ErrClosed)
-	require.NoError(t, b.Close())
-	awaitStatuses(t, a, "a=alive b=left c=alive")
-	awaitStatuses(t, c, "a=alive b=left c=alive")
+	inBubble(t, func(t *testing.T) {
+		a := startNode(t, testConfig("a"))
+		b := startNode(t, testConfig("b", a.Addr()))
+		c := startNode(t, testConfig("c", a.Addr()))
+		for _, g := range []*Gossip{a, b, c} {
+			awaitStatuses(t, g, "a=alive b=alive c=alive")
+		}
+		require.NoError(t, b.Leave(t.Context()))
+		require.ErrorIs(t, b.Leave(t.Context()), ErrClosed)
+		require.ErrorIs(t, b.SetCluster("x"), ErrClosed)
+		require.NoError(t, b.Close())
+		awaitStatuses(t, a, "a=alive b=left c=alive")
+		awaitStatuses(t, c, "a=alive b=left c=alive")
 
-	startNode(t, testConfig("b", a.Addr()))
-	awaitStatuses(t, c, "a=alive b=alive c=alive")
+		startNode(t, testConfig("b", a.Addr()))
+		awaitStatuses(t, c, "a=alive b=alive c=alive")
+	})
 }
 
 func TestSetClusterSpreads(t *testing.T) {
@@ -299,64 +325,70 @@ func TestASuspectedNodeLosesNoUpdate(t *testing.T) {
 
 func TestNameTaken(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, testConfig("a"))
-	cfg := testConfig("b", a.Addr())
-	cfg.Meta.Name = "name-a"
-	b := startNode(t, cfg)
-	<-b.Asked()
-	m, taken := b.NameTaken("name-a")
-	require.True(t, taken)
-	require.Equal(t, "a", m.ID)
-	_, taken = b.NameTaken("name-b")
-	require.False(t, taken)
-	awaitStatuses(t, a, "a=alive b=alive")
-	_, taken = a.NameTaken("name-a")
-	require.True(t, taken)
-	require.NoError(t, b.Close())
-	awaitStatuses(t, a, "a=alive b=failed")
-	_, taken = a.NameTaken("name-a")
-	require.False(t, taken, "a failed node holds no name")
+	inBubble(t, func(t *testing.T) {
+		a := startNode(t, testConfig("a"))
+		cfg := testConfig("b", a.Addr())
+		cfg.Meta.Name = "name-a"
+		b := startNode(t, cfg)
+		<-b.Asked()
+		m, taken := b.NameTaken("name-a")
+		require.True(t, taken)
+		require.Equal(t, "a", m.ID)
+		_, taken = b.NameTaken("name-b")
+		require.False(t, taken)
+		awaitStatuses(t, a, "a=alive b=alive")
+		_, taken = a.NameTaken("name-a")
+		require.True(t, taken)
+		require.NoError(t, b.Close())
+		awaitStatuses(t, a, "a=alive b=failed")
+		_, taken = a.NameTaken("name-a")
+		require.False(t, taken, "a failed node holds no name")
+	})
 }
 
 func TestForeignClusterIsRefusedBothWays(t *testing.T) {
 	t.Parallel()
-	var logs logBuffer
-	ours := testConfig("a")
-	ours.Meta.ClusterID, ours.Logger = "ours", logs.logger()
-	a := startNode(t, ours)
-	theirs := testConfig("b", a.Addr())
-	theirs.Meta.ClusterID = "theirs"
-	b := startNode(t, theirs)
+	inBubble(t, func(t *testing.T) {
+		var logs logBuffer
+		ours := testConfig("a")
+		ours.Meta.ClusterID, ours.Logger = "ours", logs.logger()
+		a := startNode(t, ours)
+		theirs := testConfig("b", a.Addr())
+		theirs.Meta.ClusterID = "theirs"
+		b := startNode(t, theirs)
 
-	// A node of the right cluster must still be able to join after that.
-	<-b.Asked()
-	friend := testConfig("c", a.Addr(), b.Addr())
-	friend.Meta.ClusterID = "ours"
-	c := startNode(t, friend)
-	<-c.Asked()
-	awaitStatuses(t, a, "a=alive c=alive")
-	awaitStatuses(t, c, "a=alive c=alive")
-	awaitStatuses(t, b, "b=alive")
-	rejections := func() int { return strings.Count(logs.String(), "another cluster") }
-	require.Eventually(t, func() bool { return rejections() > 0 }, time.Minute, time.Millisecond, "the rejection is logged when a gets to it")
-	require.Equal(t, 1, rejections(), logs.String())
+		// A node of the right cluster must still be able to join after that.
+		<-b.Asked()
+		friend := testConfig("c", a.Addr(), b.Addr())
+		friend.Meta.ClusterID = "ours"
+		c := startNode(t, friend)
+		<-c.Asked()
+		awaitStatuses(t, a, "a=alive c=alive")
+		awaitStatuses(t, c, "a=alive c=alive")
+		awaitStatuses(t, b, "b=alive")
+		rejections := func() int { return strings.Count(logs.String(), "another cluster") }
+		require.Eventually(t, func() bool { return rejections() > 0 }, time.Minute, time.Millisecond, "the rejection is logged when a gets to it")
+		require.Equal(t, 1, rejections(), logs.String())
+	})
 }
 
 // Two nodes know each other before they join different clusters.
 func TestForeignMembersAreDropped(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, testConfig("a"))
-	b := startNode(t, testConfig("b", a.Addr()))
-	awaitStatuses(t, a, "a=alive b=alive")
-	awaitStatuses(t, b, "a=alive b=alive")
-	require.NoError(t, a.SetCluster("ours"))
-	await(t, b, "a's cluster", func([]Member) bool {
-		m, _ := b.Lookup("a")
-		return m.ClusterID == "ours"
+	inBubble(t, func(t *testing.T) {
+		a := startNode(t, testConfig("a"))
+		b := startNode(t, testConfig("b", a.Addr()))
+		awaitStatuses(t, a, "a=alive b=alive")
+		awaitStatuses(t, b, "a=alive b=alive")
+		require.NoError(t, a.SetCluster("ours"))
+		await(t, b, "a's cluster", func([]Member) bool {
+			m, _ := b.Lookup("a")
+			return m.ClusterID == "ours"
+		})
+		require.NoError(t, b.SetCluster("theirs"))
+		awaitStatuses(t, b, "b=alive")
+		awaitStatuses(t, a, "a=alive")
 	})
-	require.NoError(t, b.SetCluster("theirs"))
-	awaitStatuses(t, b, "b=alive")
-	awaitStatuses(t, a, "a=alive")
 }
 
 func TestUnreachableSeeds(t *testing.T) {

@@ -34,38 +34,40 @@ func TestKeysAreReplaced(t *testing.T) {
 // A node without the key can't join, and nodes with different keys log the reason.
 func TestGossipNeedsTheKey(t *testing.T) {
 	t.Parallel()
-	start := func(id, key string, log *logBuffer, join ...string) *Gossip {
-		cfg := testConfig(id, join...)
-		cfg.Keys = keys(key)
-		if log != nil {
-			cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
+	inBubble(t, func(t *testing.T) {
+		start := func(id, key string, log *logBuffer, join ...string) *Gossip {
+			cfg := testConfig(id, join...)
+			cfg.Keys = keys(key)
+			if log != nil {
+				cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
+			}
+			return startNode(t, cfg)
 		}
-		return startNode(t, cfg)
-	}
-	var logged, otherLogged, noneLogged logBuffer
-	a := start("a", "x", &logged)
-	b := start("b", "x", nil, a.Addr())
-	awaitStatuses(t, b, "a=alive b=alive")
-	other, none := start("c", "y", &otherLogged, a.Addr()), start("d", "", &noneLogged, a.Addr())
-	for log, says := range map[*logBuffer]string{
-		&logged:      "the other node has another cluster secret",
-		&otherLogged: "the other node has another cluster secret",
-		&noneLogged:  "the other node has a cluster secret, and this one has none",
-	} {
-		require.Eventually(t, func() bool { return strings.Contains(log.String(), says) }, time.Minute, 10*time.Millisecond, says)
-	}
-	require.Eventually(t, func() bool { return strings.Contains(logged.String(), "the other node has no cluster secret") }, time.Minute, 10*time.Millisecond)
-	awaitStatuses(t, a, "a=alive b=alive")
-	awaitStatuses(t, other, "c=alive")
-	awaitStatuses(t, none, "d=alive")
+		var logged, otherLogged, noneLogged logBuffer
+		a := start("a", "x", &logged)
+		b := start("b", "x", nil, a.Addr())
+		awaitStatuses(t, b, "a=alive b=alive")
+		other, none := start("c", "y", &otherLogged, a.Addr()), start("d", "", &noneLogged, a.Addr())
+		for log, says := range map[*logBuffer]string{
+			&logged:      "the other node has another cluster secret",
+			&otherLogged: "the other node has another cluster secret",
+			&noneLogged:  "the other node has a cluster secret, and this one has none",
+		} {
+			require.Eventually(t, func() bool { return strings.Contains(log.String(), says) }, time.Minute, 10*time.Millisecond, says)
+		}
+		require.Eventually(t, func() bool { return strings.Contains(logged.String(), "the other node has no cluster secret") }, time.Minute, 10*time.Millisecond)
+		awaitStatuses(t, a, "a=alive b=alive")
+		awaitStatuses(t, other, "c=alive")
+		awaitStatuses(t, none, "d=alive")
 
-	// Change the key while both nodes run.
-	for _, step := range []string{"xz", "zx", "z"} {
-		require.NoError(t, a.SetKeys(keys(step)))
-		require.NoError(t, b.SetKeys(keys(step)))
-	}
-	c := start("e", "z", nil, b.Addr())
-	awaitStatuses(t, c, "a=alive b=alive e=alive")
+		// Change the key while both nodes run.
+		for _, step := range []string{"xz", "zx", "z"} {
+			require.NoError(t, a.SetKeys(keys(step)))
+			require.NoError(t, b.SetKeys(keys(step)))
+		}
+		c := start("e", "z", nil, b.Addr())
+		awaitStatuses(t, c, "a=alive b=alive e=alive")
+	})
 }
 
 // A node that gets its first key can still communicate with nodes that have none yet.

@@ -107,35 +107,37 @@ func requireOneFolder(t *testing.T, p place.Place, fulls int) {
 
 func TestAllNodesKeepWhatIsNotCopied(t *testing.T) {
 	t.Parallel()
-	to := &brokenPlace{Place: place.Directory(t.TempDir())}
-	nodes := startCluster(t, func(c *Config) {
-		backingUp(to)(c)
-		c.SnapshotBytes, c.TrailingBytes, c.CatchUpBytes = 128<<10, 1, -1
-	})
-	all := &absence{t: t, present: nodes}
-	copied := awaitCopied(t, nodes[0].Node)
-	all.await("all know what is copied", func(n *restartable) bool { return n.neededForBackup() >= copied.Entry })
+	inBubble(t, func(t *testing.T) {
+		to := &brokenPlace{Place: place.Directory(t.TempDir())}
+		nodes := startCluster(t, func(c *Config) {
+			backingUp(to)(c)
+			c.SnapshotBytes, c.TrailingBytes, c.CatchUpBytes = 128<<10, 1, -1
+		})
+		all := &absence{t: t, present: nodes}
+		copied := awaitCopied(t, nodes[0].Node)
+		all.await("all know what is copied", func(n *restartable) bool { return n.neededForBackup() >= copied.Entry })
 
-	to.isBroken.Store(true)
-	_, id := publishPassword(t, nodes[0].Node)
-	_, err := nodes[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
-	require.NoError(t, err)
-	all.publish(2)
-	all.await("only the backups need the entries", func(n *restartable) bool {
-		return n.group.Truncation.WouldDrop(copied.Entry+3) && n.group.Store.AllPurged() >= n.group.FSM.PurgeDue()
-	})
-	leader, others := leaderOf(t, nodes)
-	require.NoError(t, leader.Crash())
-	leader.restart()
-	b := awaitBackup(t, others[0].Node, func(b *oncelog.BackupStatus) bool { return b.Warning != "" })
-	require.Zero(t, b.CopiedThrough)
-	awaitPending(t, others[0].Node, "n1", "n2", "n3")
+		to.isBroken.Store(true)
+		_, id := publishPassword(t, nodes[0].Node)
+		_, err := nodes[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+		require.NoError(t, err)
+		all.publish(2)
+		all.await("only the backups need the entries", func(n *restartable) bool {
+			return n.group.Truncation.WouldDrop(copied.Entry+3) && n.group.Store.AllPurged() >= n.group.FSM.PurgeDue()
+		})
+		leader, others := leaderOf(t, nodes)
+		require.NoError(t, leader.Crash())
+		leader.restart()
+		b := awaitBackup(t, others[0].Node, func(b *oncelog.BackupStatus) bool { return b.Warning != "" })
+		require.Zero(t, b.CopiedThrough)
+		awaitPending(t, others[0].Node, "n1", "n2", "n3")
 
-	to.isBroken.Store(false)
-	want := awaitCopied(t, others[0].Node)
-	awaitPending(t, others[0].Node)
-	requireOneFolder(t, to, 1)
-	require.False(t, hasPassword(t, requireRestores(t, to, want)))
+		to.isBroken.Store(false)
+		want := awaitCopied(t, others[0].Node)
+		awaitPending(t, others[0].Node)
+		requireOneFolder(t, to, 1)
+		require.False(t, hasPassword(t, requireRestores(t, to, want)))
+	})
 }
 
 func TestAPurgeWaitsForThePlaceOnlySoLong(t *testing.T) {
@@ -256,19 +258,21 @@ func TestARolledBackDiskGetsItsOwnFolder(t *testing.T) {
 
 func TestARecoveredLogReplacesItsOldFolder(t *testing.T) {
 	t.Parallel()
-	to := place.Directory(t.TempDir())
-	nodes := startCluster(t, backingUp(to))
-	survivor := nodes[0]
-	publishNew(t, survivor.Node, "before")
-	awaitCopied(t, survivor.Node)
-	for _, n := range nodes {
-		require.NoError(t, n.Crash())
-	}
-	peers := fmt.Appendf(nil, `[{"id":%q,"address":%q}]`, survivor.ID(), survivor.c.RaftAddr)
-	require.NoError(t, os.WriteFile(filepath.Join(survivor.c.DataDir, "peers.json"), peers, 0o600))
-	survivor.restart()
-	publishNew(t, survivor.Node, "after")
-	requireRestores(t, to, awaitCopied(t, survivor.Node))
-	require.Empty(t, survivor.backupReport().Warnings)
-	require.EqualValues(t, 2, restoreLatest(t, to).Position)
+	inBubble(t, func(t *testing.T) {
+		to := place.Directory(t.TempDir())
+		nodes := startCluster(t, backingUp(to))
+		survivor := nodes[0]
+		publishNew(t, survivor.Node, "before")
+		awaitCopied(t, survivor.Node)
+		for _, n := range nodes {
+			require.NoError(t, n.Crash())
+		}
+		peers := fmt.Appendf(nil, `[{"id":%q,"address":%q}]`, survivor.ID(), survivor.c.RaftAddr)
+		require.NoError(t, os.WriteFile(filepath.Join(survivor.c.DataDir, "peers.json"), peers, 0o600))
+		survivor.restart()
+		publishNew(t, survivor.Node, "after")
+		requireRestores(t, to, awaitCopied(t, survivor.Node))
+		require.Empty(t, survivor.backupReport().Warnings)
+		require.EqualValues(t, 2, restoreLatest(t, to).Position)
+	})
 }

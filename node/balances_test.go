@@ -45,7 +45,7 @@ func batchJSON(events ...string) string { return "[" + strings.Join(events, ",")
 // The requests go to a follower, so the figures also travel between nodes.
 func TestBalancesThroughTheAPI(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
+	nodes := startCluster(t)
 	c := caller{t, aFollower(nodes)}
 	c.want("POST /publish", acmeUses("early", 60, ""), 200)
 	c.defineBalance()
@@ -55,7 +55,7 @@ func TestBalancesThroughTheAPI(t *testing.T) {
 
 	// Each check sees the grant that another node has just acknowledged.
 	for i := range 30 {
-		caller{t, nodes[i%3]}.want("POST /publish", grantJSON(fmt.Sprint("turn", i), 1000-i%2*2000, march), 200)
+		caller{t, nodes[i%3].Node}.want("POST /publish", grantJSON(fmt.Sprint("turn", i), 1000-i%2*2000, march), 200)
 	}
 	c.want("DELETE /meters/wallet/totals?where=customer=acme", "", 200, `"forgotten":1`)
 	c.want("POST /publish", acmeUses("forgotten", 1, prepaid), 402, `"left":{"wallet":"0"},"balances":{"wallet":"0"}`)

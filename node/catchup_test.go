@@ -72,19 +72,24 @@ func (a *absence) await(what string, holds func(*restartable) bool) {
 	}
 }
 
-func (a *absence) awaitStatus(how oncelog.CatchUp) {
+func (a *absence) awaitStatus(holds func(oncelog.Cluster) bool) {
 	a.t.Helper()
-	a.await("the status says "+string(how), func(n *restartable) bool {
-		view, err := n.Cluster(a.t.Context())
-		require.NoError(a.t, err)
+	for _, n := range a.present {
+		awaitStatus(a.t, n.Node, holds)
+	}
+}
+
+// catchesUp is the condition that the status says how the absent node will catch up.
+func catchesUp(how oncelog.CatchUp) func(oncelog.Cluster) bool {
+	return func(view oncelog.Cluster) bool {
 		return slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Name == "n3" && m.CatchUp == how })
-	})
+	}
 }
 
 func (a *absence) awaitGivenUp() {
 	a.t.Helper()
 	a.await("the entries are dropped", func(n *restartable) bool { return n.keeper.HasGivenUp(a.away.group.Self) })
-	a.awaitStatus(oncelog.FromCopy)
+	a.awaitStatus(catchesUp(oncelog.FromCopy))
 }
 
 // end brings the node back, and returns how many copies of the store it has needed.
@@ -98,79 +103,87 @@ func (a *absence) end() (copies uint64) {
 
 func TestANodeGetsOnlyWhatItHasMissed(t *testing.T) {
 	t.Parallel()
-	a := startAbsence(t, func(*Config) {})
-	a.publish(2)
-	a.awaitStatus(oncelog.FromLog)
+	inBubble(t, func(t *testing.T) {
+		a := startAbsence(t, func(*Config) {})
+		a.publish(2)
+		a.awaitStatus(catchesUp(oncelog.FromLog))
 
-	leader, others := leaderOf(t, a.present)
-	handOver(t, leader.Node, others[0].c.Name)
-	_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "")
-	require.NoError(t, err)
-	awaitPending(t, leader.Node, "n3")
+		leader, others := leaderOf(t, a.present)
+		handOver(t, leader.Node, others[0].c.Name)
+		_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "")
+		require.NoError(t, err)
+		awaitPending(t, leader.Node, "n3")
 
-	// One node restarts with its record of the absence, and the other has to guess.
-	a.await("the absence is saved", func(n *restartable) bool {
-		_, err := os.Stat(filepath.Join(n.c.DataDir, "absent.json"))
-		return err == nil
+		// One node restarts with its record of the absence, and the other has to guess.
+		a.await("the absence is saved", func(n *restartable) bool {
+			_, err := os.Stat(filepath.Join(n.c.DataDir, "absent.json"))
+			return err == nil
+		})
+		for _, n := range a.present {
+			require.NoError(t, n.Crash())
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(a.present[1].c.DataDir, "absent.json"), []byte("{"), 0o600))
+		for _, n := range a.present {
+			n.restart()
+		}
+		a.publish(1)
+		awaitStatus(t, a.present[0].Node, catchesUp(oncelog.FromLog))
+		a.await("the log is long", func(n *restartable) bool { return n.group.Truncation.SizeFrom(0).Data > 3<<20 })
+
+		require.Zero(t, a.end())
+		awaitPending(t, leader.Node)
+		a.await("the space is returned", func(n *restartable) bool { return n.group.Log.FileSize() < 2<<20 })
+		a.awaitStatus(catchesUp(""))
 	})
-	for _, n := range a.present {
-		require.NoError(t, n.Crash())
-	}
-	require.NoError(t, os.WriteFile(filepath.Join(a.present[1].c.DataDir, "absent.json"), []byte("{"), 0o600))
-	for _, n := range a.present {
-		n.restart()
-	}
-	a.publish(1)
-	(&absence{t: t, present: a.present[:1]}).awaitStatus(oncelog.FromLog)
-	a.await("the log is long", func(n *restartable) bool { return n.group.Truncation.SizeFrom(0).Data > 3<<20 })
-
-	require.Zero(t, a.end())
-	awaitPending(t, leader.Node)
-	a.await("the space is returned", func(n *restartable) bool { return n.group.Log.FileSize() < 2<<20 })
-	a.awaitStatus("")
 }
 
 func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 	t.Parallel()
 	t.Run("the setting", func(t *testing.T) {
 		t.Parallel()
-		a := startAbsence(t, func(c *Config) { c.CatchUpBytes = 1 << 20 })
-		a.publish(2)
-		a.awaitGivenUp()
+		inBubble(t, func(t *testing.T) {
+			a := startAbsence(t, func(c *Config) { c.CatchUpBytes = 1 << 20 })
+			a.publish(2)
+			a.awaitGivenUp()
 
-		// An erasure doesn't wait an hour for a node that needs a copy anyway.
-		_, id := publishPassword(t, a.present[0].Node)
-		_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
-		require.NoError(t, err)
-		awaitPending(t, a.present[0].Node, "n3")
-		require.Positive(t, a.end())
+			// An erasure doesn't wait an hour for a node that needs a copy anyway.
+			_, id := publishPassword(t, a.present[0].Node)
+			_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+			require.NoError(t, err)
+			awaitPending(t, a.present[0].Node, "n3")
+			require.Positive(t, a.end())
+		})
 	})
 	t.Run("a nearly full disk", func(t *testing.T) {
 		t.Parallel()
-		var free atomic.Uint64
-		free.Store(1 << 30)
-		a := startAbsence(t, func(c *Config) {
-			c.DiskReserve = 1 << 20
-			c.free = func() (uint64, error) { return free.Load(), nil }
+		inBubble(t, func(t *testing.T) {
+			var free atomic.Uint64
+			free.Store(1 << 30)
+			a := startAbsence(t, func(c *Config) {
+				c.DiskReserve = 1 << 20
+				c.free = func() (uint64, error) { return free.Load(), nil }
+			})
+			a.publish(2)
+			a.awaitStatus(catchesUp(oncelog.FromLog))
+			free.Store(6 << 20)
+			a.awaitGivenUp()
+			a.publish(1)
+			require.Positive(t, a.end())
 		})
-		a.publish(2)
-		a.awaitStatus(oncelog.FromLog)
-		free.Store(6 << 20)
-		a.awaitGivenUp()
-		a.publish(1)
-		require.Positive(t, a.end())
 	})
 	t.Run("an erased event", func(t *testing.T) {
 		t.Parallel()
-		a := startAbsence(t, func(c *Config) { c.purgePatience = time.Second })
-		_, id := publishPassword(t, a.present[0].Node)
-		a.publish(2)
-		a.awaitStatus(oncelog.FromLog)
-		_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
-		require.NoError(t, err)
-		awaitPending(t, a.present[0].Node, "n3")
-		require.False(t, hasPassword(t, a.present[0].c.DataDir) || hasPassword(t, a.present[1].c.DataDir))
-		a.awaitGivenUp()
-		require.Positive(t, a.end())
+		inBubble(t, func(t *testing.T) {
+			a := startAbsence(t, func(c *Config) { c.purgePatience = time.Second })
+			_, id := publishPassword(t, a.present[0].Node)
+			a.publish(2)
+			a.awaitStatus(catchesUp(oncelog.FromLog))
+			_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+			require.NoError(t, err)
+			awaitPending(t, a.present[0].Node, "n3")
+			require.False(t, hasPassword(t, a.present[0].c.DataDir) || hasPassword(t, a.present[1].c.DataDir))
+			a.awaitGivenUp()
+			require.Positive(t, a.end())
+		})
 	})
 }

@@ -41,7 +41,7 @@ func startSkewed(t *testing.T) *skewed {
 	s := &skewed{t: t, clocks: map[string]*wrongClock{}, signer: signer}
 	s.nodes = startCluster(t, func(c *Config) {
 		s.clocks[c.Name] = new(wrongClock)
-		c.Clock, c.Timing = s.clocks[c.Name].now, patientTiming
+		c.Clock = s.clocks[c.Name].now
 		c.Inboxes = []inbox.Inbox{{Name: "in", Scheme: inbox.Standard, SecretFile: secret, Topic: "usage"}}
 	})
 	first := caller{t, s.nodes[0].Node}
@@ -80,22 +80,15 @@ func (s *skewed) expireKeysUpTo(horizon time.Time) {
 	}
 	_, err := s.nodes[0].PublishBatch(s.t.Context(), events)
 	require.NoError(s.t, err)
-	testenv.Eventually(s.t, func() bool {
-		for _, n := range s.nodes {
-			if _, err := n.group.Leads(); err != nil {
-				continue
-			}
-			later := raftfsm.NewTimeCheckpoint(n.group.Tick()+uint64(time.Hour.Milliseconds()), n.group.Store.LastID())
-			if _, err := n.asCluster().Propose(s.t.Context(), later); err != nil {
-				continue
-			}
-			// Unless the era has ended, the next event would join it, and delay the expiry of its keys.
-			if err := n.keys.Work(s.t.Context()); err != nil {
-				continue
-			}
-			_, _ = n.Publish(s.t.Context(), usageAt(s.right.now(), s.id(), "acme", 0)) // so that the rule removes the others
-			_ = n.retention.Work(s.t.Context())
-		}
+	leader, _ := leaderOf(s.t, s.nodes)
+	testenv.Eventually(s.t, func() bool { // each round is an hour later
+		later := raftfsm.NewTimeCheckpoint(leader.group.Tick()+uint64(time.Hour.Milliseconds()), leader.group.Store.LastID())
+		_, err := leader.asCluster().Propose(s.t.Context(), later)
+		require.NoError(s.t, err)
+		require.NoError(s.t, leader.keys.Work(s.t.Context()))
+		_, err = leader.Publish(s.t.Context(), usageAt(s.right.now(), s.id(), "acme", 0)) // so that the rule removes the others
+		require.NoError(s.t, err)
+		require.NoError(s.t, leader.retention.Work(s.t.Context()))
 		isBehind := func(n *restartable) bool { return n.group.Store.KeyHorizon("usage").Before(horizon) }
 		return !slices.ContainsFunc(s.nodes, isBehind)
 	}, time.Minute, 10*time.Millisecond)
@@ -204,41 +197,43 @@ func (s *skewed) renewal() []attempt {
 
 func TestOneWrongClockRejectsNoGoodEvent(t *testing.T) {
 	t.Parallel()
-	s := startSkewed(t)
-	// A horizon never moves back, so the right time only moves forward.
-	for _, off := range []time.Duration{3 * day, -3 * day} {
-		for i, wrong := range s.nodes {
-			// n1 leads while its clock is wrong, and the others follow.
-			s.mislead(wrong, off)
-			if i == 0 {
-				handOver(t, wrong.Node, wrong.c.Name)
-				s.expireKeysUpTo(s.right.now().Add(-day))
+	inBubble(t, func(t *testing.T) {
+		s := startSkewed(t)
+		// A horizon never moves back, so the right time only moves forward.
+		for _, off := range []time.Duration{3 * day, -3 * day} {
+			for i, wrong := range s.nodes {
+				// n1 leads while its clock is wrong, and the others follow.
+				s.mislead(wrong, off)
+				if i == 0 {
+					handOver(t, wrong.Node, wrong.c.Name)
+					s.expireKeysUpTo(s.right.now().Add(-day))
+				}
+				for _, n := range s.nodes {
+					s.wantAccepted(n, s.datedWays(s.right.now()))
+					s.wantRejected(n, s.right.now().Add(2*day), "more than a day ahead")
+					s.wantRejected(n, s.right.now().Add(-3*day), "too old")
+					assert.InDelta(t, s.offsetOf(n).Seconds(), metric(t, n.Node, "oncelog_node_clock_offset_seconds", ""), 600)
+				}
+				s.wantUndatedAccepted(wrong)
 			}
-			for _, n := range s.nodes {
-				s.wantAccepted(n, s.datedWays(s.right.now()))
-				s.wantRejected(n, s.right.now().Add(2*day), "more than a day ahead")
-				s.wantRejected(n, s.right.now().Add(-3*day), "too old")
-				assert.InDelta(t, s.offsetOf(n).Seconds(), metric(t, n.Node, "oncelog_node_clock_offset_seconds", ""), 600)
-			}
-			s.wantUndatedAccepted(wrong)
 		}
-	}
-	wrong := s.nodes[2]
-	s.wantAccepted(wrong, s.renewal())
+		wrong := s.nodes[2]
+		s.wantAccepted(wrong, s.renewal())
 
-	require.NoError(t, s.nodes[1].Close())
-	s.wantAccepted(wrong, s.datedWays(s.right.now()))
-	s.wantUndatedAccepted(wrong)
+		require.NoError(t, s.nodes[1].Close())
+		s.wantAccepted(wrong, s.datedWays(s.right.now()))
+		s.wantUndatedAccepted(wrong)
 
-	// After a restart, the node can't tell which of two clocks is wrong.
-	require.NoError(t, wrong.Close())
-	wrong.restart()
-	awaitReady(t, wrong.Node)
-	for _, way := range append(s.datedWays(s.right.now()), s.undatedWays()...) {
-		status, response := s.try(wrong, way)
-		assert.Equal(t, 503, status, "%q: %s", way.request, response)
-	}
-	s.wantAccepted(s.nodes[0], s.datedWays(s.right.now()))
+		// After a restart, the node can't tell which of two clocks is wrong.
+		require.NoError(t, wrong.Close())
+		wrong.restart()
+		awaitReady(t, wrong.Node)
+		for _, way := range append(s.datedWays(s.right.now()), s.undatedWays()...) {
+			status, response := s.try(wrong, way)
+			assert.Equal(t, 503, status, "%q: %s", way.request, response)
+		}
+		s.wantAccepted(s.nodes[0], s.datedWays(s.right.now()))
+	})
 }
 
 // wantUndatedAccepted also checks the timestamps that the node chooses.

@@ -13,10 +13,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// patientTiming has timeouts that even a busy machine doesn't exceed, for tests that must not see
-// an election. A process may get no CPU time for two seconds.
-var patientTiming = Timing{Heartbeat: 5 * time.Second, Election: 7500 * time.Millisecond, Lease: 5 * time.Second}
-
 // wrongClock is off by a number of nanoseconds.
 type wrongClock struct{ atomic.Int64 }
 
@@ -26,61 +22,63 @@ func (c *wrongClock) now() time.Time { return time.Now().Add(time.Duration(c.Loa
 // duplicates or positions, and processed_at never decreases.
 func TestClocksThatAreOffMoveNothing(t *testing.T) {
 	t.Parallel()
-	chance := testenv.NewRand(t).Rand
-	clocks := map[string]*wrongClock{}
-	nodes := startCluster(t, func(c *Config) {
-		clock := new(wrongClock)
-		clocks[c.Name], c.Clock = clock, clock.now
-		c.Timing = patientTiming
-	})
-	const rounds, batch, year = 12, 20, 365 * 24 * time.Hour
-	for round := range rounds {
-		leader := handOver(t, nodes[0].Node, nodes[round/2%3].c.Name)
-		off := chance.Int64N(int64(40*year)) - int64(30*year)
-		if round == rounds/2 {
-			off = int64(10 * year) // after this, all others are behind it
-		}
-		clocks[leader].Store(off)
-		publishRound(t, nodes, round, batch)
-	}
-	requireCounters(t, nodes, store.Counters{Received: 2*rounds*batch - batch, Unique: rounds * batch, Duplicates: rounds*batch - batch})
-	for _, n := range nodes {
-		at, id, held := time.Time{}, uint64(0), 0
-		for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
-			require.NoError(t, err)
-			id++
-			require.Equal(t, id, r.ID)
-			require.False(t, r.ProcessedAt.Before(at), "event %d of %s", r.ID, n.c.Name)
-			if id > 1 && id%batch == 1 && r.ProcessedAt.Equal(at) {
-				held++
+	inBubble(t, func(t *testing.T) {
+		chance := testenv.NewRand(t).Rand
+		clocks := map[string]*wrongClock{}
+		nodes := startCluster(t, func(c *Config) {
+			clock := new(wrongClock)
+			clocks[c.Name], c.Clock = clock, clock.now
+		})
+		const rounds, batch, year = 12, 20, 365 * 24 * time.Hour
+		for round := range rounds {
+			leader := handOver(t, nodes[0].Node, nodes[round/2%3].c.Name)
+			off := chance.Int64N(int64(40*year)) - int64(30*year)
+			if round == rounds/2 {
+				off = int64(10 * year) // after this, all others are behind it
 			}
-			at = r.ProcessedAt
+			clocks[leader].Store(off)
+			publishRound(t, nodes, round, batch)
 		}
-		require.Positive(t, held, "a clock was behind, and the time stood still")
-	}
+		requireCounters(t, nodes, store.Counters{Received: 2*rounds*batch - batch, Unique: rounds * batch, Duplicates: rounds*batch - batch})
+		for _, n := range nodes {
+			at, id, held := time.Time{}, uint64(0), 0
+			for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+				require.NoError(t, err)
+				id++
+				require.Equal(t, id, r.ID)
+				require.False(t, r.ProcessedAt.Before(at), "event %d of %s", r.ID, n.c.Name)
+				if id > 1 && id%batch == 1 && r.ProcessedAt.Equal(at) {
+					held++
+				}
+				at = r.ProcessedAt
+			}
+			require.Positive(t, held, "a clock was behind, and the time stood still")
+		}
+	})
 }
 
 // If the leader's clock is behind, retention by age must not mistake new events for old ones.
 func TestNewEventsAreNotOld(t *testing.T) {
 	t.Parallel()
-	clocks := map[string]*wrongClock{}
-	nodes := startCluster(t, func(c *Config) {
-		clock := new(wrongClock)
-		clocks[c.Name], c.Clock = clock, clock.now
-		c.Timing = patientTiming
-	})
-	clocks[handOver(t, nodes[0].Node, "n2")].Store(-int64(2 * time.Hour))
-	began, next := time.Now(), uint64(0)
-	testenv.Eventually(t, func() bool {
-		r, err := nodes[0].Publish(t.Context(), someEvent(fmt.Sprint(next)))
-		require.NoError(t, err)
-		next = r.ID
-		for e, err := range nodes[0].Events(t.Context(), oncelog.Query{After: next - 1}, oncelog.Linearizable) {
+	inBubble(t, func(t *testing.T) {
+		clocks := map[string]*wrongClock{}
+		nodes := startCluster(t, func(c *Config) {
+			clock := new(wrongClock)
+			clocks[c.Name], c.Clock = clock, clock.now
+		})
+		clocks[handOver(t, nodes[0].Node, "n2")].Store(-int64(2 * time.Hour))
+		began, next := time.Now(), uint64(0)
+		testenv.Eventually(t, func() bool {
+			r, err := nodes[0].Publish(t.Context(), someEvent(fmt.Sprint(next)))
 			require.NoError(t, err)
-			return e.ProcessedAt.After(began.Add(-time.Minute))
-		}
-		return false
-	}, time.Minute, 100*time.Millisecond, "the leader asks for the others' clocks once a second")
+			next = r.ID
+			for e, err := range nodes[0].Events(t.Context(), oncelog.Query{After: next - 1}, oncelog.Linearizable) {
+				require.NoError(t, err)
+				return e.ProcessedAt.After(began.Add(-time.Minute))
+			}
+			return false
+		}, time.Minute, 100*time.Millisecond, "the leader asks for the others' clocks once a second")
+	})
 }
 
 // publishRound publishes new events, and repeats those of the previous round.

@@ -34,42 +34,44 @@ func TestAnErasureReachesTheColumnsOfEveryNode(t *testing.T) {
 	for name, columns := range map[string][]string{"the setting stays": {"password"}, "the setting is removed": nil} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nodes := startCluster(t, func(c *Config) { c.Columns = []string{"password"} })
-			leader, others := leaderOf(t, nodes)
-			down := others[0]
-			_, id := publishPassword(t, leader.Node)
-			for i := range 5 {
-				_, err := leader.Publish(t.Context(), someEvent(strconv.Itoa(i)))
-				require.NoError(t, err)
-			}
-			for _, n := range nodes {
-				awaitColumns(t, n.Node, id+5, 0)
-				require.True(t, hasPassword(t, indexDir(n.c)))
-			}
-
-			require.NoError(t, down.Close())
-			_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
-			require.NoError(t, err)
-			down.c.Columns = columns
-			down.restart()
-			awaitPending(t, leader.Node)
-			for _, n := range nodes {
-				require.False(t, hasPassword(t, n.c.DataDir), n.c.Name)
-			}
-
-			// The status may be a second old, so only a new event shows that the files are new.
-			_, err = leader.Publish(t.Context(), someEvent("later"))
-			require.NoError(t, err)
-			for _, n := range nodes {
-				if n.c.Columns != nil {
-					awaitColumns(t, n.Node, id+6, 0)
+			inBubble(t, func(t *testing.T) {
+				nodes := startCluster(t, func(c *Config) { c.Columns = []string{"password"} })
+				leader, others := leaderOf(t, nodes)
+				down := others[0]
+				_, id := publishPassword(t, leader.Node)
+				for i := range 5 {
+					_, err := leader.Publish(t.Context(), someEvent(strconv.Itoa(i)))
+					require.NoError(t, err)
 				}
-				require.False(t, hasPassword(t, n.c.DataDir), "the new files of %s", n.c.Name)
-				totals, err := n.Aggregate(t.Context(), oncelog.Aggregation{By: []string{"password"}}, oncelog.Linearizable)
+				for _, n := range nodes {
+					awaitColumns(t, n.Node, id+5, 0)
+					require.True(t, hasPassword(t, indexDir(n.c)))
+				}
+
+				require.NoError(t, down.Close())
+				_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 				require.NoError(t, err)
-				require.Equal(t, []oncelog.Row{{By: []oncelog.Value{{Null: true}}, Count: 6}}, totals.Rows)
-				require.Equal(t, uint64(1), totals.Erased)
-			}
+				down.c.Columns = columns
+				down.restart()
+				awaitPending(t, leader.Node)
+				for _, n := range nodes {
+					require.False(t, hasPassword(t, n.c.DataDir), n.c.Name)
+				}
+
+				// The status may be a second old, so only a new event shows that the files are new.
+				_, err = leader.Publish(t.Context(), someEvent("later"))
+				require.NoError(t, err)
+				for _, n := range nodes {
+					if n.c.Columns != nil {
+						awaitColumns(t, n.Node, id+6, 0)
+					}
+					require.False(t, hasPassword(t, n.c.DataDir), "the new files of %s", n.c.Name)
+					totals, err := n.Aggregate(t.Context(), oncelog.Aggregation{By: []string{"password"}}, oncelog.Linearizable)
+					require.NoError(t, err)
+					require.Equal(t, []oncelog.Row{{By: []oncelog.Value{{Null: true}}, Count: 6}}, totals.Rows)
+					require.Equal(t, uint64(1), totals.Erased)
+				}
+			})
 		})
 	}
 }

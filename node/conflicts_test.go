@@ -24,7 +24,7 @@ func eventWith(id, payload string) oncelog.Event {
 func TestARetryInAnotherSpellingIsNoConflict(t *testing.T) {
 	t.Parallel()
 	const first, respelled, other = `{"n":1,"url":"a/b"}`, `{"url":"a\/b","n":1.0}`, `{"url":"a/b","n":1.1}`
-	nodes := startThree(t)
+	nodes := startCluster(t)
 	for i := range 30 {
 		id, n := fmt.Sprint(i), nodes[i%len(nodes)]
 		receipts, err := n.PublishBatch(t.Context(), []oncelog.Event{eventWith(id, first), eventWith(id, respelled), eventWith(id, other)})
@@ -32,12 +32,12 @@ func TestARetryInAnotherSpellingIsNoConflict(t *testing.T) {
 		require.Equal(t, oncelog.Receipt{Key: receipts[0].Key, Status: oncelog.Duplicate, ID: receipts[0].ID}, receipts[1])
 		require.True(t, receipts[2].Conflict)
 	}
-	c := caller{t, nodes[0]}
+	c := caller{t, nodes[0].Node}
 	line := `{"topic":"order","event_id":"0","timestamp":"2026-03-10T00:00:00Z","source":"perl","payload":` + respelled + "}"
 	c.want("POST /publish", line, 200, `"conflict":false`)
 	c.want("POST /publish/batch\nContent-Type: application/x-ndjson", line+"\n", 200, `"conflict":false`)
-	require.Equal(t, 10, int(metric(t, nodes[0], "oncelog_publish_events_total", "conflict")))
-	require.Equal(t, 12, int(metric(t, nodes[0], "oncelog_publish_events_total", "duplicate")))
+	require.Equal(t, 10, int(metric(t, nodes[0].Node, "oncelog_publish_events_total", "conflict")))
+	require.Equal(t, 12, int(metric(t, nodes[0].Node, "oncelog_publish_events_total", "duplicate")))
 }
 
 func TestAConflictWithARemovedEventStays(t *testing.T) {

@@ -15,7 +15,7 @@ func request(t *testing.T, n *Node, method, path, body string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.Addr()+path, strings.NewReader(body))
 	require.NoError(t, err)
-	res, err := http.DefaultClient.Do(r)
+	res, err := httpClientOf(n).Do(r)
 	require.NoError(t, err)
 	text, err := io.ReadAll(res.Body)
 	require.NoError(t, err)
@@ -26,7 +26,7 @@ func request(t *testing.T, n *Node, method, path, body string) (int, string) {
 // Each request goes to a different node than the previous one, and sees its effects.
 func TestConsumersAtEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
+	nodes := startCluster(t)
 	_, err := nodes[0].PublishBatch(t.Context(), keyed(0, 20))
 	require.NoError(t, err)
 	for i, step := range []struct {
@@ -57,7 +57,7 @@ func TestConsumersAtEveryNode(t *testing.T) {
 		{"DELETE", "/consumers/c", "", 204, ""},
 		{"POST", "/consumers/c/claim", `{"member":"b"}`, 404, `"code":"not_found"`},
 	} {
-		status, text := request(t, nodes[i%3], step.method, step.path, step.body)
+		status, text := request(t, nodes[i%3].Node, step.method, step.path, step.body)
 		require.Equal(t, step.status, status, "%s %s %s: %s", step.method, step.path, step.body, text)
 		require.Contains(t, text, step.want, "%s %s %s", step.method, step.path, step.body)
 	}
@@ -67,8 +67,8 @@ func TestConsumersAtEveryNode(t *testing.T) {
 // node.
 func TestWaitingClaimAtANodeThatStops(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	status, text := request(t, nodes[0], "PUT", "/consumers/c", "")
+	nodes := startCluster(t)
+	status, text := request(t, nodes[0].Node, "PUT", "/consumers/c", "")
 	require.Equal(t, 201, status, text)
 	closed := make(chan error, 1)
 	go func() {
@@ -77,13 +77,13 @@ func TestWaitingClaimAtANodeThatStops(t *testing.T) {
 		}
 		closed <- nodes[1].Close()
 	}()
-	status, text = request(t, nodes[1], "POST", "/consumers/c/claim", `{"member":"a","wait":30}`)
+	status, text = request(t, nodes[1].Node, "POST", "/consumers/c/claim", `{"member":"a","wait":30}`)
 	require.Equal(t, 200, status)
 	require.Contains(t, text, `"events":[]`)
 	require.NoError(t, <-closed)
 	_, err := nodes[0].Publish(t.Context(), someEvent("x"))
 	require.NoError(t, err)
-	_, text = request(t, nodes[2], "POST", "/consumers/c/claim", `{"member":"a","wait":30}`)
+	_, text = request(t, nodes[2].Node, "POST", "/consumers/c/claim", `{"member":"a","wait":30}`)
 	require.Contains(t, text, `"events":[{"id":1,`)
 }
 

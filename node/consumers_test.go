@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,11 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // keyed returns events with ten different customers in turn.
@@ -29,74 +26,74 @@ func keyed(from, to int) (events []oncelog.Event) {
 
 func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	const events = 3000
-	_, err := nodes[0].PublishBatch(t.Context(), keyed(0, events))
-	require.NoError(t, err)
-	c, created, err := nodes[1].consumers.PutConsumer(t.Context(), "mailer", oncelog.ConsumerSettings{Key: "/payload/customer", Lanes: 8})
-	require.NoError(t, err)
-	require.True(t, created)
-	require.Equal(t, uint64(events), c.Lag)
-	require.Equal(t, 30*time.Second, c.Lease)
-
-	var mu sync.Mutex
-	seen, byLane := map[uint64]int{}, map[int][]uint64{}
-	var members sync.WaitGroup
-	deadline := time.Now().Add(time.Minute)
-	for i, n := range nodes {
-		members.Go(func() {
-			r := oncelog.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
-			for {
-				got, err := n.consumers.Claim(t.Context(), "mailer", r)
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				mu.Lock()
-				for _, e := range got.Events {
-					seen[e.ID]++
-					byLane[e.Lane] = append(byLane[e.Lane], e.ID)
-				}
-				allSeen := len(seen) == events
-				mu.Unlock()
-				if r.Ack = nil; got.Claim > 0 {
-					r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
-				} else if allSeen || time.Now().After(deadline) { // A slow node's wait can end before its events arrive.
-					return
-				}
-			}
-		})
-	}
-	members.Wait()
-	require.Len(t, seen, events)
-	for id, times := range seen {
-		require.Equal(t, 1, times, "event %d", id)
-	}
-	for lane, ids := range byLane {
-		require.True(t, slices.IsSorted(ids), "lane %d", lane)
-	}
-	for _, n := range nodes {
-		c, err := n.consumers.Consumer(t.Context(), "mailer")
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		const events = 3000
+		_, err := nodes[0].PublishBatch(t.Context(), keyed(0, events))
 		require.NoError(t, err)
-		require.Zero(t, c.Lag)
-		require.Equal(t, uint64(events), c.Done)
-		require.Empty(t, c.Claims)
-	}
+		c, created, err := nodes[1].consumers.PutConsumer(t.Context(), "mailer", oncelog.ConsumerSettings{Key: "/payload/customer", Lanes: 8})
+		require.NoError(t, err)
+		require.True(t, created)
+		require.Equal(t, uint64(events), c.Lag)
+		require.Equal(t, 30*time.Second, c.Lease)
 
-	// A caller that doesn't wait for the count gets it the next time.
-	_, err = nodes[0].PublishBatch(t.Context(), keyed(events, events+5))
-	require.NoError(t, err)
-	hurry, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, n := range nodes {
-		require.Eventually(t, func() bool { return n.consumers.Known(hurry)[0].Lag == 5 }, time.Minute, time.Millisecond)
-	}
-	_, frames := nodes[2].Watch(t.Context())
-	for f := range frames {
-		require.Len(t, f.Consumers, 1)
-		require.Equal(t, 1, f.ConsumerCount)
-		break
-	}
+		var mu sync.Mutex
+		seen, byLane := map[uint64]int{}, map[int][]uint64{}
+		var members sync.WaitGroup
+		for i, n := range nodes {
+			members.Go(func() {
+				r := oncelog.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
+				for {
+					got, err := n.consumers.Claim(t.Context(), "mailer", r)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					mu.Lock()
+					for _, e := range got.Events {
+						seen[e.ID]++
+						byLane[e.Lane] = append(byLane[e.Lane], e.ID)
+					}
+					mu.Unlock()
+					if r.Ack = nil; got.Claim > 0 {
+						r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+					} else {
+						return
+					}
+				}
+			})
+		}
+		members.Wait()
+		require.Len(t, seen, events)
+		for id, times := range seen {
+			require.Equal(t, 1, times, "event %d", id)
+		}
+		for lane, ids := range byLane {
+			require.True(t, slices.IsSorted(ids), "lane %d", lane)
+		}
+		for _, n := range nodes {
+			c, err := n.consumers.Consumer(t.Context(), "mailer")
+			require.NoError(t, err)
+			require.Zero(t, c.Lag)
+			require.Equal(t, uint64(events), c.Done)
+			require.Empty(t, c.Claims)
+		}
+
+		// A caller that doesn't wait for the count gets it the next time.
+		_, err = nodes[0].PublishBatch(t.Context(), keyed(events, events+5))
+		require.NoError(t, err)
+		hurry, cancel := context.WithCancel(t.Context())
+		cancel()
+		for _, n := range nodes {
+			require.Eventually(t, func() bool { return n.consumers.Known(hurry)[0].Lag == 5 }, time.Minute, time.Millisecond)
+		}
+		_, frames := nodes[2].Watch(t.Context())
+		for f := range frames {
+			require.Len(t, f.Consumers, 1)
+			require.Equal(t, 1, f.ConsumerCount)
+			break
+		}
+	})
 }
 
 func TestAcksOfAClaim(t *testing.T) {
@@ -164,27 +161,34 @@ func TestAcksOfAClaim(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrNotFound)
 }
 
+// shortLease passes several times before a disk counts as hung.
+const shortLease = 2 * time.Second
+
 // A worker renews its lease while the disks hang, and gets no response. The log's own time stands
 // still, so no lease can end, and the worker keeps its claim although another worker is waiting for it.
 // The node that it asks may not even know the claim yet.
 func TestADiskThatHangsEndsNoLease(t *testing.T) {
 	t.Parallel()
-	t.Run("the node knows the claim", func(t *testing.T) { t.Parallel(); renewWhileDisksHang(t, false) })
-	t.Run("its disk has hung before", func(t *testing.T) { t.Parallel(); renewWhileDisksHang(t, true) })
+	for name, before := range map[string]bool{"the node knows the claim": false, "its disk has hung before": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T) { renewWhileDisksHang(t, before) })
+		})
+	}
 }
 
 func renewWhileDisksHang(t *testing.T, before bool) {
 	t.Helper()
-	nodes, disks := heldCluster(t)
+	nodes := startCluster(t)
 	leader, others := leaderOf(t, nodes)
 	asked := others[0]
 	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: oncelog.MaxLease})
+	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortLease})
 	require.NoError(t, err)
 	awaitSameState(t, nodes)
 	if before {
-		disks[asked.c.Name].held.Lock()
+		asked.faults.shut()
 	}
 	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
 	require.NoError(t, err)
@@ -199,10 +203,8 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 		got, _ := others[1].consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
 		second <- got
 	}()
-	for name, d := range disks {
-		if !before || name != asked.c.Name {
-			d.held.Lock()
-		}
+	for _, n := range nodes {
+		n.faults.shut()
 	}
 	renewed := make(chan error, 1)
 	go func() {
@@ -212,28 +214,17 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 		}
 		renewed <- err
 	}()
-	const shortestLease = time.Second
-	stoodStill := assert.Eventually(t, func() bool {
-		tick := leader.group.Tick()
-		time.Sleep(shortestLease)
-		return leader.group.Tick() == tick
-	}, time.Minute, time.Millisecond)
-	for _, d := range disks {
-		d.held.Unlock()
+	time.Sleep(3 * shortLease)
+	for _, n := range nodes {
+		n.faults.open()
 	}
-	require.True(t, stoodStill)
 	require.NoError(t, <-renewed)
 	require.Empty(t, second)
 
-	// The first worker renews once more, and never reports back. Only this lease is short, because a busy
-	// machine could have let the earlier ones expire.
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortestLease})
-	require.NoError(t, err)
-	_, err = leader.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim})
-	if !errors.Is(err, oncelog.ErrClaimLost) { // A slow node renews on its own, and that lease may be over already.
-		require.NoError(t, err)
-	}
+	// The first worker never reports back.
+	silent := time.Now()
 	got := <-second
+	require.Less(t, time.Since(silent), shortLease+time.Second)
 	require.Len(t, got.Events, 1, "what was in the hands of a dead member is alone")
 	require.Equal(t, uint64(6), got.Events[0].ID)
 	_, err = leader.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 10})
@@ -241,103 +232,103 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 }
 
 // While one node's disk hangs, the log continues. That node keeps renewing the claim of a worker that
-// waits for it. TestAnAckThatWaitsLosesNoLease, in package consume, lets leases pass on a virtual clock.
+// waits for it.
 func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 	t.Parallel()
-	nodes, disks := heldCluster(t)
-	leader, others := leaderOf(t, nodes)
-	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
-	require.NoError(t, err)
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: oncelog.MaxLease})
-	require.NoError(t, err)
-	awaitSameState(t, nodes)
-	hangs := disks[others[0].c.Name]
-	hangs.held.Lock()
-	release := sync.OnceFunc(hangs.held.Unlock)
-	defer release()
-	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
-	require.NoError(t, err)
-	go func() {
-		_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
-	}()
-	var done oncelog.Acked
-	var acking sync.WaitGroup
-	acking.Go(func() {
-		done, err = others[0].consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
+		require.NoError(t, err)
+		_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortLease})
+		require.NoError(t, err)
+		awaitSameState(t, nodes)
+		hangs := others[0].faults
+		hangs.shut()
+		first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+		require.NoError(t, err)
+		go func() {
+			_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
+		}()
+		var done oncelog.Acked
+		var acking sync.WaitGroup
+		acking.Go(func() {
+			done, err = others[0].consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+		})
+		time.Sleep(3 * shortLease)
+		hangs.open()
+		acking.Wait()
+		require.NoError(t, err)
+		require.Equal(t, 5, done.Left)
 	})
-	leaseEnd := func() uint64 { return leader.group.FSM.Consumers().Find("c").Claim(first.Claim).Until }
-	for range 3 {
-		before := leaseEnd()
-		testenv.Eventually(t, func() bool { return leaseEnd() > before }, time.Minute, time.Millisecond, "a renewal")
-	}
-	release()
-	acking.Wait()
-	require.NoError(t, err)
-	require.Equal(t, 5, done.Left)
 }
 
 // The log's own time continues with the next leader, even if no entry has contained it for a long
 // time. Otherwise, a lease or a pause would start over with each leader.
 func TestTheLogsOwnTimeOutlivesItsLeader(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	_, _, err := nodes[0].consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
-	require.NoError(t, err)
-	leader, others := leaderOf(t, nodes)
-	unsure := 2 * uint64(patientTiming.Lease/time.Millisecond) // the next leader subtracts this part
-	require.Eventually(t, func() bool { return leader.group.Tick() > leader.group.FSM.Consumers().Tick+unsure+1000 }, time.Minute, 10*time.Millisecond)
-	asked := leader.group.Tick()
-	require.Eventually(t, func() bool { // the nodes regularly ask each other
-		return others[0].cluster.Ask(t.Context())[leader.dir.Identity().NodeID].Tick >= asked
-	}, time.Minute, 10*time.Millisecond)
-	handOver(t, leader.Node, others[0].c.Name)
-	require.Eventually(t, func() bool { _, err := others[0].group.Leads(); return err == nil }, time.Minute, time.Millisecond)
-	require.GreaterOrEqual(t, others[0].group.Tick()+unsure, asked)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		_, _, err := nodes[0].consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
+		require.NoError(t, err)
+		leader, others := leaderOf(t, nodes)
+		unsure := 2 * uint64(leader.config.Timing.Lease/time.Millisecond) // the next leader subtracts this part
+		require.Eventually(t, func() bool { return leader.group.Tick() > leader.group.FSM.Consumers().Tick+unsure+1000 }, time.Minute, 10*time.Millisecond)
+		asked := leader.group.Tick()
+		require.Eventually(t, func() bool { // the nodes regularly ask each other
+			return others[0].cluster.Ask(t.Context())[leader.dir.Identity().NodeID].Tick >= asked
+		}, time.Minute, 10*time.Millisecond)
+		handOver(t, leader.Node, others[0].c.Name)
+		require.Eventually(t, func() bool { _, err := others[0].group.Leads(); return err == nil }, time.Minute, time.Millisecond)
+		require.GreaterOrEqual(t, others[0].group.Tick()+unsure, asked)
+	})
 }
 
 // Waiting workers write nothing to the log, and an event wakes only one worker per node.
 func TestWaitingMembersWriteNothing(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming }) // an election would also write to the log
-	const consumers, members = 200, 99
-	var waiting sync.WaitGroup
-	defer waiting.Wait()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for i := range consumers {
-		_, _, err := nodes[i%3].consumers.PutConsumer(t.Context(), fmt.Sprint("idle", i), oncelog.ConsumerSettings{Topics: []string{fmt.Sprint("topic", i)}})
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		const consumers, members = 200, 99
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for i := range consumers {
+			_, _, err := nodes[i%3].consumers.PutConsumer(t.Context(), fmt.Sprint("idle", i), oncelog.ConsumerSettings{Topics: []string{fmt.Sprint("topic", i)}})
+			require.NoError(t, err)
+		}
+		_, _, err := nodes[0].consumers.PutConsumer(t.Context(), "team", oncelog.ConsumerSettings{Topics: []string{"order"}})
 		require.NoError(t, err)
-	}
-	_, _, err := nodes[0].consumers.PutConsumer(t.Context(), "team", oncelog.ConsumerSettings{Topics: []string{"order"}})
-	require.NoError(t, err)
-	for i := range consumers { // start them only now, because the first wait must not end before the last one has begun
-		waiting.Go(func() {
-			_, _ = nodes[i%3].consumers.Claim(ctx, fmt.Sprint("idle", i), oncelog.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
-		})
-	}
-	got := make(chan oncelog.Claimed, members)
-	for i := range members {
-		waiting.Go(func() {
-			c, _ := nodes[i%3].consumers.Claim(ctx, "team", oncelog.ClaimRequest{Member: fmt.Sprint(i), Wait: oncelog.MaxClaimWait})
-			got <- c
-		})
-	}
-	applied := func() uint64 { return nodes[0].group.Store.Applied().Index }
-	for _, n := range nodes {
-		require.Eventually(t, func() bool {
-			all := n.consumers.Waiting()
-			return all["team"] == members/3 && len(all) >= consumers/3
-		}, time.Minute, 10*time.Millisecond)
-	}
-	before := applied()
-	time.Sleep(2 * time.Second) // nothing may happen during this time
-	require.Equal(t, before, applied())
-	_, err = nodes[0].Publish(t.Context(), someEvent("one"))
-	require.NoError(t, err)
-	require.Len(t, (<-got).Events, 1)
-	time.Sleep(time.Second)
-	require.LessOrEqual(t, applied(), before+1+3, "the event, and an attempt of each node")
-	require.Empty(t, got, "one member has the event")
+		for i := range consumers { // start them only now, because the first wait must not end before the last one has begun
+			waiting.Go(func() {
+				_, _ = nodes[i%3].consumers.Claim(ctx, fmt.Sprint("idle", i), oncelog.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
+			})
+		}
+		got := make(chan oncelog.Claimed, members)
+		for i := range members {
+			waiting.Go(func() {
+				c, _ := nodes[i%3].consumers.Claim(ctx, "team", oncelog.ClaimRequest{Member: fmt.Sprint(i), Wait: oncelog.MaxClaimWait})
+				got <- c
+			})
+		}
+		applied := func() uint64 { return nodes[0].group.Store.Applied().Index }
+		for _, n := range nodes {
+			require.Eventually(t, func() bool {
+				all := n.consumers.Waiting()
+				return all["team"] == members/3 && len(all) >= consumers/3
+			}, time.Minute, 10*time.Millisecond)
+		}
+		before := applied()
+		time.Sleep(2 * time.Second) // nothing may happen during this time
+		require.Equal(t, before, applied())
+		_, err = nodes[0].Publish(t.Context(), someEvent("one"))
+		require.NoError(t, err)
+		require.Len(t, (<-got).Events, 1)
+		time.Sleep(time.Second)
+		require.LessOrEqual(t, applied(), before+1+3, "the event, and an attempt of each node")
+		require.Empty(t, got, "one member has the event")
+	})
 }
 
 // A worker that is busy with its own lanes also gets to all other lanes, while another worker holds

@@ -85,13 +85,6 @@ func (c *copying) erase() {
 	require.NoError(c.t, err)
 }
 
-func (c *copying) awaitAdvice(text string) {
-	c.await("the advice has "+text, func(n *restartable) bool {
-		view, err := n.Cluster(c.t.Context())
-		return err == nil && strings.Contains(view.Health.Advice, text)
-	})
-}
-
 // requirePurged waits for the end of the copy and of the erasure.
 func (c *copying) requirePurged() {
 	awaitPending(c.t, c.present[0].Node)
@@ -101,39 +94,37 @@ func (c *copying) requirePurged() {
 	}
 }
 
-// term lets a test allow for an election on a busy machine, after which a copy starts over.
-func (c *copying) term() uint64 { return c.present[0].group.CurrentTerm() }
-
 func TestACopyContinuesAfterARestartAndAnErasure(t *testing.T) {
 	t.Parallel()
-	c := needCopy(t, time.Hour)
-	term := c.term()
-	resume := c.interrupt()
-	tables := c.tables.Load()
-	c.erase()
-	require.NoError(t, c.away.Crash())
-	c.away.restart()
-	wasKept := c.away.group.Store.AllPurged() == 0 && hasPassword(t, c.away.c.DataDir)
-	require.True(t, wasKept || c.term() != term, "the partial copy is there, and keeps the erasure pending")
-	c.awaitAdvice("n3 is receiving a copy of the store: 9")
-	resume()
-	c.requirePurged()
-	if c.term() == term {
+	inBubble(t, func(t *testing.T) {
+		c := needCopy(t, time.Hour)
+		resume := c.interrupt()
+		tables := c.tables.Load()
+		c.erase()
+		require.NoError(t, c.away.Crash())
+		c.away.restart()
+		wasKept := c.away.group.Store.AllPurged() == 0 && hasPassword(t, c.away.c.DataDir)
+		require.True(t, wasKept, "the partial copy is there, and keeps the erasure pending")
+		c.awaitStatus(advises("n3 is receiving a copy of the store: 9"))
+		resume()
+		c.requirePurged()
 		require.Equal(t, tables, c.tables.Load(), "no table was sent twice")
-	}
+	})
 }
 
 func TestANodeWithoutRoomIsSentNothing(t *testing.T) {
 	t.Parallel()
-	c := needCopy(t, time.Second)
-	c.free.Store(3 << 20)
-	c.begin(func(errorfs.Op) error { return nil })
-	c.awaitAdvice("of free disk space, and has 3 MiB")
-	c.erase()
-	awaitPending(t, c.present[0].Node, "n3") // so the leader keeps no checkpoint
-	require.Zero(t, c.tables.Load())
-	c.free.Store(1 << 30)
-	c.requirePurged()
+	inBubble(t, func(t *testing.T) {
+		c := needCopy(t, time.Second)
+		c.free.Store(3 << 20)
+		c.begin(func(errorfs.Op) error { return nil })
+		c.awaitStatus(advises("of free disk space, and has 3 MiB"))
+		c.erase()
+		awaitPending(t, c.present[0].Node, "n3") // so the leader keeps no checkpoint
+		require.Zero(t, c.tables.Load())
+		c.free.Store(1 << 30)
+		c.requirePurged()
+	})
 }
 
 func TestTheLeaderDiesAtEachStageOfACopy(t *testing.T) {
@@ -149,33 +140,35 @@ func TestTheLeaderDiesAtEachStageOfACopy(t *testing.T) {
 	} {
 		t.Run(stage, func(t *testing.T) {
 			t.Parallel()
-			c := needCopy(t, time.Hour)
-			var reached atomic.Bool
-			released := make(chan struct{})
-			release := sync.OnceFunc(func() { close(released) })
-			defer release()
-			c.begin(func(op errorfs.Op) error {
-				if isReached(op) {
-					reached.Store(true)
-					<-released
+			inBubble(t, func(t *testing.T) {
+				c := needCopy(t, time.Hour)
+				var reached atomic.Bool
+				released := make(chan struct{})
+				release := sync.OnceFunc(func() { close(released) })
+				defer release()
+				c.begin(func(op errorfs.Op) error {
+					if isReached(op) {
+						reached.Store(true)
+						<-released
+					}
+					return nil
+				})
+				testenv.Eventually(t, reached.Load, time.Minute, time.Millisecond, "the stage")
+				c.erase()
+				leader, others := leaderOf(t, c.present)
+				began := time.Now()
+				require.NoError(t, leader.Crash())
+				if stage == "swap" { // the only stage that Raft waits for
+					release()
 				}
-				return nil
-			})
-			testenv.Eventually(t, reached.Load, time.Minute, time.Millisecond, "the stage")
-			c.erase()
-			leader, others := leaderOf(t, c.present)
-			began := time.Now()
-			require.NoError(t, leader.Crash())
-			if stage == "swap" { // the only stage that Raft waits for
+				leads := func() bool { return others[0].group.State() == raft.Leader }
+				testenv.Eventually(t, leads, time.Minute, time.Millisecond, "an election during the stage")
+				require.Less(t, time.Since(began), leader.config.Timing.Election)
 				release()
-			}
-			leads := func() bool { return others[0].group.State() == raft.Leader }
-			testenv.Eventually(t, leads, time.Minute, time.Millisecond, "an election during the stage")
-			t.Logf("a new leader after %s", time.Since(began).Round(time.Millisecond))
-			release()
-			awaitReady(t, c.away.Node)
-			leader.restart()
-			c.requirePurged()
+				awaitReady(t, c.away.Node)
+				leader.restart()
+				c.requirePurged()
+			})
 		})
 	}
 }
@@ -194,23 +187,21 @@ func (l lateLog) StoreLogs(entries []*raft.Log) error {
 func TestAPurgeDuringALongCopyForcesNoOtherCopy(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const patience = 8 * time.Second
-	c := needCopy(t, patience)
-	term := c.term()
-	var pause atomic.Int64
-	wait := func() { time.Sleep(time.Duration(pause.Swap(0))) }
-	c.away.c.appends = func(l *raftlog.Log) raft.LogStore { return lateLog{l, wait} }
-	resume := c.interrupt()
-	c.publish(4) // more than one request carries
-	publishPassword(t, c.present[0].Node)
-	c.erase()
-	time.Sleep(patience)
-	pause.Store(int64(time.Second)) // time for the purge to drop the entries
-	resumed := time.Now()
-	resume()
-	awaitSameState(t, c.all)
-	if c.term() == term && time.Since(resumed) < patience { // a busy machine can use up the new time, too
+	inBubble(t, func(t *testing.T) {
+		const patience = 8 * time.Second
+		c := needCopy(t, patience)
+		var pause atomic.Int64
+		wait := func() { time.Sleep(time.Duration(pause.Swap(0))) }
+		c.away.c.appends = func(l *raftlog.Log) raft.LogStore { return lateLog{l, wait} }
+		resume := c.interrupt()
+		c.publish(4) // more than one request carries
+		publishPassword(t, c.present[0].Node)
+		c.erase()
+		time.Sleep(patience)
+		pause.Store(int64(time.Second)) // time for the purge to drop the entries
+		resume()
+		awaitSameState(t, c.all)
 		require.Equal(t, uint64(1), c.away.group.FSM.Restored())
-	}
-	c.requirePurged()
+		c.requirePurged()
+	})
 }

@@ -82,12 +82,15 @@ type crashed struct {
 // The first event takes the whole allowance, so the second one is refused.
 var spent, overspent = usageEvent("spent", "acme", 100, "100"), usageEvent("overspent", "acme", 1, "100")
 
+// electingTiming is quicker than the slow profile, because each damage needs an election on real time.
+var electingTiming = Timing{Heartbeat: time.Second, Election: 1500 * time.Millisecond, Lease: time.Second}
+
 // crashCluster runs a cluster, and copies its directories while it is idle, as a crash would leave
 // them. If leads is set, the victim is the leader. If behind is set, the third node misses the last
 // events.
 func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	t.Helper()
-	nodes := startCluster(t, func(*Config) {})
+	nodes := startCluster(t, func(c *Config) { c.Timing = electingTiming })
 	for range 2 { // with these elections, every node has most likely voted
 		handOver(t, nodes[0].Node, "")
 	}
@@ -320,29 +323,31 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 // loss, but together they have everything.
 func TestAClusterResumesAfterTornWritesOnAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	_, err := nodes[0].publish(t.Context(), bulky(0, 10))
-	require.NoError(t, err)
-	closeAll(t, nodes)
-	for _, n := range nodes {
-		flip(func(b []byte) int { return boltFile(b).olderMeta() + boltTxAt })(t, filepath.Join(n.c.DataDir, raftlog.File), "")
-	}
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		_, err := nodes[0].publish(t.Context(), bulky(0, 10))
+		require.NoError(t, err)
+		closeAll(t, nodes)
+		for _, n := range nodes {
+			flip(func(b []byte) int { return boltFile(b).olderMeta() + boltTxAt })(t, filepath.Join(n.c.DataDir, raftlog.File), "")
+		}
 
-	// The evidence is gone from raft.db after the first start, but the node remembers it.
-	nodes[0].restart()
-	require.Contains(t, nodes[0].status().Problem, "its Raft log was damaged")
-	require.NoError(t, nodes[0].Close())
-	_, err = Verify(nodes[0].c.DataDir)
-	require.ErrorContains(t, err, "hasn't caught up yet")
+		// The evidence is gone from raft.db after the first start, but the node remembers it.
+		nodes[0].restart()
+		require.Contains(t, nodes[0].status().Problem, "its Raft log was damaged")
+		require.NoError(t, nodes[0].Close())
+		_, err = Verify(nodes[0].c.DataDir)
+		require.ErrorContains(t, err, "hasn't caught up yet")
 
-	for _, n := range nodes {
-		n.restart()
-	}
-	for _, n := range nodes {
-		awaitReady(t, n.Node)
-		require.Eventually(t, func() bool { return n.status().Problem == "" }, time.Minute, 10*time.Millisecond)
-	}
-	requireCounters(t, nodes, store.Counters{Received: 10, Unique: 10})
+		for _, n := range nodes {
+			n.restart()
+		}
+		for _, n := range nodes {
+			awaitReady(t, n.Node)
+			require.Eventually(t, func() bool { return n.status().Problem == "" }, time.Minute, 10*time.Millisecond)
+		}
+		requireCounters(t, nodes, store.Counters{Received: 10, Unique: 10})
+	})
 }
 
 // A flipped bit can hide entries in the middle of the log, which the store still needs.

@@ -16,33 +16,34 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
-// faultyDisk fails or blocks writes once its fault is set.
+// logFaults says what goes wrong when a node writes entries. A shut barrier makes the writes hang.
+type logFaults struct {
+	barrier
+	// delay is the time that each write takes, in nanoseconds.
+	delay atomic.Int64
+	// failures is the number of writes that are still to fail.
+	failures atomic.Int64
+}
+
+// over is a Config.disk with these faults.
+func (f *logFaults) over(s raftlog.Store) raftlog.Store { return faultyDisk{s, f} }
+
 type faultyDisk struct {
 	raftlog.Store
-	fault *atomic.Pointer[diskFault]
+	faults *logFaults
 }
 
-type diskFault struct {
-	err  error
-	hold chan struct{}
-	// times is the number of writes that fail, or 0 for all.
-	times int64
-	seen  atomic.Int64
-}
-
-func (f *diskFault) strikes() bool {
-	return f != nil && (f.times == 0 || f.seen.Add(1) <= f.times)
-}
+var errDisk = errors.New("input/output error")
 
 func (d faultyDisk) StoreLogs(logs []*raft.Log) error {
-	if f := d.fault.Load(); f.strikes() {
-		if f.hold != nil {
-			<-f.hold
-		}
-		return f.err
+	d.faults.pass()
+	time.Sleep(time.Duration(d.faults.delay.Load()))
+	if d.faults.failures.Add(-1) >= 0 {
+		return errDisk
 	}
 	return d.Store.StoreLogs(logs)
 }
@@ -64,7 +65,7 @@ func startLoad(t *testing.T, n *Node, prefix string) *load {
 	t.Cleanup(l.end)
 	go func() {
 		defer close(l.done)
-		for i := 0; ctx.Err() == nil; i++ {
+		for i := 0; sleep.For(ctx, 20*time.Millisecond); i++ {
 			es := bulky(i*10, i*10+10)
 			for j := range es {
 				es[j].EventID = prefix + es[j].EventID
@@ -100,51 +101,43 @@ func TestADiskThatFailsStopsItsNodeAlone(t *testing.T) {
 	for _, test := range []struct {
 		who   string
 		times int64
-	}{{"leader", 0}, {"leader", 1}, {"follower", 0}, {"follower", 1}} {
+	}{{"leader", 1000}, {"leader", 1}, {"follower", 1000}, {"follower", 1}} {
 		t.Run(fmt.Sprintf("%s, %d times", test.who, test.times), func(t *testing.T) {
 			t.Parallel()
-			faults := map[string]*atomic.Pointer[diskFault]{}
-			nodes := startCluster(t, func(c *Config) {
-				fault := new(atomic.Pointer[diskFault])
-				faults[c.Name] = fault
-				c.Timing = patientTiming
-				c.disk = func(b raftlog.Store) raftlog.Store { return faultyDisk{b, fault} }
+			inBubble(t, func(t *testing.T) {
+				nodes := startCluster(t)
+				leader, others := leaderOf(t, nodes)
+				broken, alive := leader, others
+				if test.who == "follower" {
+					broken, alive = others[0], []*restartable{leader, others[1]}
+				}
+				ended := make(chan error, 1)
+				go func() { ended <- broken.Run(context.Background()) }()
+				loads := []*load{startLoad(t, alive[0].Node, "a-"), startLoad(t, alive[1].Node, "b-")}
+
+				broken.faults.failures.Store(test.times)
+				err := <-ended
+				require.ErrorIs(t, err, errDisk)
+				require.ErrorContains(t, err, filepath.Join(broken.c.DataDir, raftlog.File))
+				_, err = broken.publish(t.Context(), []oncelog.Event{someEvent("too late")})
+				require.Error(t, err)
+
+				loads[0].await(t, 100)
+				loads[1].await(t, 100)
+				broken.faults.failures.Store(0)
+				before, _ := alive[0].group.LeaderWithID()
+				broken.restart()
+				awaitReady(t, broken.Node)
+				var acked int64
+				for _, l := range loads {
+					l.end()
+					require.Empty(t, l.errs, "the clients of the others see no error")
+					acked += l.acked.Load()
+				}
+				after, _ := alive[0].group.LeaderWithID()
+				require.Equal(t, before, after, "nobody else had to restart")
+				require.GreaterOrEqual(t, awaitSameState(t, nodes).Unique, uint64(acked))
 			})
-			leader, others := leaderOf(t, nodes)
-			broken, alive := leader, others
-			if test.who == "follower" {
-				broken, alive = others[0], []*restartable{leader, others[1]}
-			}
-			ended := make(chan error, 1)
-			go func() { ended <- broken.Run(context.Background()) }()
-			loads := []*load{startLoad(t, alive[0].Node, "a-"), startLoad(t, alive[1].Node, "b-")}
-
-			eio := errors.New("input/output error")
-			faults[broken.c.Name].Store(&diskFault{err: eio, times: test.times})
-			err := <-ended
-			require.ErrorIs(t, err, eio)
-			require.ErrorContains(t, err, filepath.Join(broken.c.DataDir, raftlog.File))
-			_, err = broken.publish(t.Context(), []oncelog.Event{someEvent("too late")})
-			require.Error(t, err)
-
-			loads[0].await(t, 100)
-			loads[1].await(t, 100)
-			faults[broken.c.Name].Store(nil)
-			before, _ := alive[0].group.LeaderWithID()
-			missed := alive[0].group.Store.LastID()
-			broken.restart()
-			// The load has no limit, so on a busy machine the node can't close the whole gap until the load ends.
-			require.Eventually(t, func() bool { return broken.group.Store.LastID() >= missed }, time.Minute, 10*time.Millisecond)
-			var acked int64
-			for _, l := range loads {
-				l.end()
-				require.Empty(t, l.errs, "the clients of the others see no error")
-				acked += l.acked.Load()
-			}
-			awaitReady(t, broken.Node)
-			after, _ := alive[0].group.LeaderWithID()
-			require.Equal(t, before, after, "nobody else had to restart")
-			require.GreaterOrEqual(t, awaitSameState(t, nodes).Unique, uint64(acked))
 		})
 	}
 }
@@ -167,59 +160,51 @@ func (l refusingLog) StoreLogs(logs []*raft.Log) error {
 // behind until its leader was restarted.
 func TestAFollowerThatRefusesAppendsCatchesUp(t *testing.T) {
 	t.Parallel()
-	rejections := map[string]*atomic.Int64{}
-	nodes := startCluster(t, func(c *Config) {
-		refused := new(atomic.Int64)
-		rejections[c.Name] = refused
-		c.appends = func(l *raftlog.Log) raft.LogStore { return refusingLog{l, refused} }
-		c.Timing = patientTiming
-	})
-	leader, others := leaderOf(t, nodes)
-	refusing := others[0]
-	before, term := leader.ID(), leader.group.CurrentTerm()
-	loads := []*load{startLoad(t, leader.Node, "a-"), startLoad(t, others[1].Node, "b-"), startLoad(t, refusing.Node, "c-")}
-	for _, times := range []int64{1, 1, 3, 5} {
-		rejections[refusing.c.Name].Store(times)
-		require.Eventually(t, func() bool { return rejections[refusing.c.Name].Load() < 0 }, time.Minute, time.Millisecond, "appends were refused, and then taken")
-		for _, l := range loads {
-			l.await(t, 50)
+	inBubble(t, func(t *testing.T) {
+		rejections := map[string]*atomic.Int64{}
+		nodes := startCluster(t, func(c *Config) {
+			refused := new(atomic.Int64)
+			rejections[c.Name] = refused
+			c.appends = func(l *raftlog.Log) raft.LogStore { return refusingLog{l, refused} }
+		})
+		leader, others := leaderOf(t, nodes)
+		refusing := others[0]
+		before, term := leader.ID(), leader.group.CurrentTerm()
+		loads := []*load{startLoad(t, leader.Node, "a-"), startLoad(t, others[1].Node, "b-"), startLoad(t, refusing.Node, "c-")}
+		for _, times := range []int64{1, 1, 3, 5} {
+			rejections[refusing.c.Name].Store(times)
+			require.Eventually(t, func() bool { return rejections[refusing.c.Name].Load() < 0 }, time.Minute, time.Millisecond, "appends were refused, and then taken")
+			for _, l := range loads {
+				l.await(t, 50)
+			}
+			at := leader.group.CommitIndex()
+			require.Eventually(t, func() bool { return refusing.group.Store.Applied().Index >= at }, time.Minute, time.Millisecond, "it catches up under load")
 		}
-		at := leader.group.CommitIndex()
-		require.Eventually(t, func() bool { return refusing.group.Store.Applied().Index >= at }, time.Minute, time.Millisecond, "it catches up under load")
-	}
-	for _, l := range loads {
-		l.end()
-		require.Empty(t, l.errs)
-	}
-	awaitSameState(t, nodes)
-	after, _, _ := refusing.group.Leader()
-	require.Equal(t, before, after.String())
-	require.Equal(t, term, leader.group.CurrentTerm(), "under the same leader, in the same term")
+		for _, l := range loads {
+			l.end()
+			require.Empty(t, l.errs)
+		}
+		awaitSameState(t, nodes)
+		after, _, _ := refusing.group.Leader()
+		require.Equal(t, before, after.String())
+		require.Equal(t, term, leader.group.CurrentTerm(), "under the same leader, in the same term")
+	})
 }
 
 // A leader whose disk hangs must stop. Raft alone would let it keep leading.
 func TestADiskThatHangsStopsItsNode(t *testing.T) {
 	t.Parallel()
-	fault := new(atomic.Pointer[diskFault])
-	nodes := startCluster(t, func(c *Config) {
-		c.Timing = patientTiming
-		if c.Name == "n1" {
-			c.disk = func(b raftlog.Store) raftlog.Store { return faultyDisk{b, fault} }
-		}
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t))
+		leader.failed = true
+		leader.faults.shut()
+		begin := time.Now()
+		publishing(t, leader.Node, "stuck")
+		require.ErrorContains(t, leader.Run(t.Context()), "the disk hangs")
+		require.GreaterOrEqual(t, time.Since(begin), raftlog.StallLimit)
+		publishNew(t, others[0].Node, "without the old leader")
+		require.Less(t, time.Since(begin), 15*time.Second)
 	})
-	handOver(t, nodes[1].Node, "n1")
-	ended := make(chan error, 1)
-	go func() { ended <- nodes[0].Run(context.Background()) }()
-	hold := make(chan struct{})
-	fault.Store(&diskFault{hold: hold})
-	go func() { _, _ = nodes[0].publish(t.Context(), []oncelog.Event{someEvent("stuck")}) }()
-	require.Less(t, raftlog.StallLimit+failTimeout, 15*time.Second)
-	err := <-ended // the disk still hangs at this point
-	nodes[0].failed = true
-	require.ErrorContains(t, err, "the disk hangs")
-	_, err = nodes[1].publish(t.Context(), []oncelog.Event{someEvent("goes on")})
-	require.NoError(t, err)
-	close(hold)
 }
 
 // If a byte in a node's tables has changed, the node neither returns wrong data nor sends any to

@@ -53,29 +53,31 @@ func TestOnlyACustomersOwnRetriesKeepTheirErasurePending(t *testing.T) {
 
 func TestPurgesOfRetriesTakeNoPlaceAmongTheErasures(t *testing.T) {
 	t.Parallel()
-	nodes, ctx := startCluster(t, func(c *Config) {
-		if c.purgePause = time.Hour; c.Name == "n2" { // the others must follow this node
-			c.purgePause = time.Millisecond
-		}
-	}), t.Context()
-	n := nodes[0].Node
-	handOver(t, n, "n1")
-	log, err := client.New([]string{"http://" + n.Addr()})
-	require.NoError(t, err)
-	defer log.Close()
-	_, err = log.CreateMeter(ctx, tokensMeter)
-	require.NoError(t, err)
-	pendingAfterRefusal(t, n, "a", password)
-	_, err = log.ForgetRows(ctx, "tokens", []string{"customer=" + password})
-	require.NoError(t, err)
-	awaitPending(t, n)
+	inBubble(t, func(t *testing.T) {
+		nodes, ctx := startCluster(t, func(c *Config) {
+			if c.purgePause = time.Hour; c.Name == "n2" { // the others must follow this node
+				c.purgePause = time.Millisecond
+			}
+		}), t.Context()
+		n := nodes[0].Node
+		handOver(t, n, "n1")
+		log, err := client.New([]string{"http://" + n.Addr()}, client.WithDialer(dialerOf(n)))
+		require.NoError(t, err)
+		defer log.Close()
+		_, err = log.CreateMeter(ctx, tokensMeter)
+		require.NoError(t, err)
+		pendingAfterRefusal(t, n, "a", password)
+		_, err = log.ForgetRows(ctx, "tokens", []string{"customer=" + password})
+		require.NoError(t, err)
+		awaitPending(t, n)
 
-	pendingAfterRefusal(t, n, "a", password)
-	awaitPending(t, n)
-	for _, member := range nodes {
-		require.False(t, hasPassword(t, member.Node.config.DataDir))
-	}
-	all, err := n.Erasures(ctx)
-	require.NoError(t, err)
-	require.Len(t, all.Recent, 1)
+		pendingAfterRefusal(t, n, "a", password)
+		awaitPending(t, n)
+		for _, member := range nodes {
+			require.False(t, hasPassword(t, member.Node.config.DataDir))
+		}
+		all, err := n.Erasures(ctx)
+		require.NoError(t, err)
+		require.Len(t, all.Recent, 1)
+	})
 }

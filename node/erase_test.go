@@ -70,53 +70,55 @@ func publishPassword(t *testing.T, n *Node) (oncelog.Event, uint64) {
 
 func TestErase(t *testing.T) {
 	t.Parallel()
-	c, ctx := testNode(t, "n1"), t.Context()
-	c.purgePause = time.Hour
-	n := start(t, c)
-	awaitReady(t, n)
-	e, id := publishPassword(t, n)
-	_, err := n.Publish(ctx, someEvent("kept"))
-	require.NoError(t, err)
-	for _, wrong := range []oncelog.Erasure{{IDs: []uint64{id, 3}}, {IDs: []uint64{id}, Log: "another"}} {
-		_, err := n.Erase(ctx, wrong, "")
-		require.ErrorIs(t, err, oncelog.ErrCursorAhead)
-	}
-	running, _, err := n.Backup(ctx, oncelog.Linearizable)
-	require.NoError(t, err)
+	inBubble(t, func(t *testing.T) {
+		c, ctx := testNode(t, "n1"), t.Context()
+		c.purgePause = time.Hour
+		n := start(t, c)
+		awaitReady(t, n)
+		e, id := publishPassword(t, n)
+		_, err := n.Publish(ctx, someEvent("kept"))
+		require.NoError(t, err)
+		for _, wrong := range []oncelog.Erasure{{IDs: []uint64{id, 3}}, {IDs: []uint64{id}, Log: "another"}} {
+			_, err := n.Erase(ctx, wrong, "")
+			require.ErrorIs(t, err, oncelog.ErrCursorAhead)
+		}
+		running, _, err := n.Backup(ctx, oncelog.Linearizable)
+		require.NoError(t, err)
 
-	erased, err := n.Erase(ctx, oncelog.Erasure{IDs: []uint64{id, id}, Log: n.group.FSM.Cluster().String(), Reason: "ticket 4711"}, "admin")
-	require.NoError(t, err)
-	require.Equal(t, oncelog.Erased{Count: 1, Pending: []string{"n1"}}, erased)
-	_, err = n.Event(ctx, id)
-	require.ErrorIs(t, err, oncelog.ErrErased)
-	_, err = n.EventByKey(ctx, e.Key())
-	require.ErrorIs(t, err, oncelog.ErrErased)
-	totals, err := n.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
-	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 1}, []uint64{totals.Count, totals.Erased})
-	next, _, err := n.Backup(ctx, oncelog.Linearizable)
-	require.NoError(t, err)
-	content, err := io.ReadAll(next)
-	require.NoError(t, errors.Join(err, next.Close()))
-	require.False(t, bytes.Contains(content, []byte(password)))
+		erased, err := n.Erase(ctx, oncelog.Erasure{IDs: []uint64{id, id}, Log: n.group.FSM.Cluster().String(), Reason: "ticket 4711"}, "admin")
+		require.NoError(t, err)
+		require.Equal(t, oncelog.Erased{Count: 1, Pending: []string{"n1"}}, erased)
+		_, err = n.Event(ctx, id)
+		require.ErrorIs(t, err, oncelog.ErrErased)
+		_, err = n.EventByKey(ctx, e.Key())
+		require.ErrorIs(t, err, oncelog.ErrErased)
+		totals, err := n.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, []uint64{1, 1}, []uint64{totals.Count, totals.Erased})
+		next, _, err := n.Backup(ctx, oncelog.Linearizable)
+		require.NoError(t, err)
+		content, err := io.ReadAll(next)
+		require.NoError(t, errors.Join(err, next.Close()))
+		require.False(t, bytes.Contains(content, []byte(password)))
 
-	require.Never(t, func() bool { return !n.eraser.IsPending() }, time.Second, 10*time.Millisecond, "the first backup has the event")
-	require.True(t, hasPassword(t, filepath.Join(c.DataDir, "store")))
-	require.NoError(t, running.Close())
-	awaitPending(t, n)
-	require.False(t, hasPassword(t, c.DataDir))
+		require.Never(t, func() bool { return !n.eraser.IsPending() }, time.Second, 10*time.Millisecond, "the first backup has the event")
+		require.True(t, hasPassword(t, filepath.Join(c.DataDir, "store")))
+		require.NoError(t, running.Close())
+		awaitPending(t, n)
+		require.False(t, hasPassword(t, c.DataDir))
 
-	_, again := publishPassword(t, n)
-	require.Equal(t, id, again)
-	require.True(t, hasPassword(t, c.DataDir), "the retry has passed through the Raft log")
-	awaitPending(t, n, "n1")
-	require.Zero(t, eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}).Count)
-	require.False(t, hasPassword(t, c.DataDir))
-	all, err := n.Erasures(ctx)
-	require.NoError(t, err)
-	require.Equal(t, uint64(1), all.Count)
-	require.Len(t, all.Recent, 2)
-	require.Equal(t, oncelog.ErasureRecord{At: all.Recent[1].At, By: "admin", Reason: "ticket 4711", Count: 1}, all.Recent[1])
+		_, again := publishPassword(t, n)
+		require.Equal(t, id, again)
+		require.True(t, hasPassword(t, c.DataDir), "the retry has passed through the Raft log")
+		awaitPending(t, n, "n1")
+		require.Zero(t, eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}).Count)
+		require.False(t, hasPassword(t, c.DataDir))
+		all, err := n.Erasures(ctx)
+		require.NoError(t, err)
+		require.Equal(t, uint64(1), all.Count)
+		require.Len(t, all.Recent, 2)
+		require.Equal(t, oncelog.ErasureRecord{At: all.Recent[1].At, By: "admin", Reason: "ticket 4711", Count: 1}, all.Recent[1])
+	})
 }
 
 func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
@@ -148,47 +150,49 @@ func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
 // and stays away for too long.
 func TestANodeThatWasDownPurgesWhenItReturns(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.purgePause, c.purgePatience = time.Millisecond, time.Second })
-	leader, others := leaderOf(t, nodes)
-	down, ctx := others[0], t.Context()
-	_, id := publishPassword(t, leader.Node)
-	_, err := leader.Publish(ctx, someEvent("kept"))
-	require.NoError(t, err)
-	applied := leader.group.Store.Applied().Index
-	require.Eventually(t, func() bool {
-		isBehind := func(n *Node) bool { return n.monitor.Answers()[down.group.Self].Applied < applied }
-		return !isBehind(leader.Node) && !isBehind(others[1].Node)
-	}, time.Minute, 20*time.Millisecond)
-	whileDown := func(work func()) {
-		t.Helper()
-		require.NoError(t, down.Close())
-		work()
-		awaitPending(t, leader.Node, down.c.Name)
-		require.False(t, hasPassword(t, leader.c.DataDir) || hasPassword(t, others[1].c.DataDir))
-		down.restart()
-		awaitPending(t, leader.Node)
-		require.False(t, hasPassword(t, down.c.DataDir))
-		awaitSameState(t, nodes)
-	}
-
-	whileDown(func() {
-		for i := range 20 { // more entries than the leader keeps in memory
-			_, err := leader.Publish(ctx, someEvent(strconv.Itoa(i)))
-			require.NoError(t, err)
-		}
-		_, err := others[1].Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "")
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, func(c *Config) { c.purgePause, c.purgePatience = time.Millisecond, time.Second })
+		leader, others := leaderOf(t, nodes)
+		down, ctx := others[0], t.Context()
+		_, id := publishPassword(t, leader.Node)
+		_, err := leader.Publish(ctx, someEvent("kept"))
 		require.NoError(t, err)
-		require.True(t, hasPassword(t, down.c.DataDir))
-	})
-	require.Zero(t, down.group.FSM.Restored(), "the entries that it lacked had nothing to purge")
+		applied := leader.group.Store.Applied().Index
+		require.Eventually(t, func() bool {
+			isBehind := func(n *Node) bool { return n.monitor.Answers()[down.group.Self].Applied < applied }
+			return !isBehind(leader.Node) && !isBehind(others[1].Node)
+		}, time.Minute, 20*time.Millisecond)
+		whileDown := func(work func()) {
+			t.Helper()
+			require.NoError(t, down.Close())
+			work()
+			awaitPending(t, leader.Node, down.c.Name)
+			require.False(t, hasPassword(t, leader.c.DataDir) || hasPassword(t, others[1].c.DataDir))
+			down.restart()
+			awaitPending(t, leader.Node)
+			require.False(t, hasPassword(t, down.c.DataDir))
+			awaitSameState(t, nodes)
+		}
 
-	whileDown(func() { publishPassword(t, leader.Node) }) // nobody asks for this purge
-	require.Positive(t, down.group.FSM.Restored())
-	require.Zero(t, others[1].group.FSM.Restored(), "a node that is up to date needs no copy")
-	require.NoError(t, down.Close())
-	awaitPending(t, leader.Node)
-	_, err = Verify(down.c.DataDir)
-	require.NoError(t, err)
+		whileDown(func() {
+			for i := range 20 { // more entries than the leader keeps in memory
+				_, err := leader.Publish(ctx, someEvent(strconv.Itoa(i)))
+				require.NoError(t, err)
+			}
+			_, err := others[1].Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "")
+			require.NoError(t, err)
+			require.True(t, hasPassword(t, down.c.DataDir))
+		})
+		require.Zero(t, down.group.FSM.Restored(), "the entries that it lacked had nothing to purge")
+
+		whileDown(func() { publishPassword(t, leader.Node) }) // nobody asks for this purge
+		require.Positive(t, down.group.FSM.Restored())
+		require.Zero(t, others[1].group.FSM.Restored(), "a node that is up to date needs no copy")
+		require.NoError(t, down.Close())
+		awaitPending(t, leader.Node)
+		_, err = Verify(down.c.DataDir)
+		require.NoError(t, err)
+	})
 }
 
 // A purge copies only the keys of raft.db that it knows. If a new version of Raft, or of this

@@ -7,127 +7,20 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/ingest"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
-
-// restartable is a node that a test can stop and restart at the same addresses.
-type restartable struct {
-	*Node
-	t *testing.T
-	c Config
-	// failed is true if the node had to stop, so Close returns an error.
-	failed bool
-}
-
-// startCluster starts three nodes at fixed addresses that form one cluster.
-func startCluster(t *testing.T, change func(*Config)) []*restartable {
-	t.Helper()
-	var nodes []*restartable
-	for i := range 3 {
-		var join []string
-		for _, other := range nodes {
-			join = append(join, other.c.GossipAddr)
-		}
-		c := testNode(t, fmt.Sprintf("n%d", i+1), join...)
-		c.BootstrapExpect = 3
-		if strings.HasPrefix(c.RaftAddr, "127.0.0.1:") { // there is no other loopback address
-			c.HTTPAddr, c.RaftAddr, c.GossipAddr = fixedAddr(), fixedAddr(), fixedAddr()
-		}
-		change(&c)
-		n, err := New(c)
-		require.NoError(t, err)
-		c.HTTPAddr, c.RaftAddr, c.GossipAddr = n.Addr(), n.raftAddr(), n.GossipAddr()
-		nodes = append(nodes, &restartable{Node: n, t: t, c: c})
-	}
-	for i, r := range nodes {
-		for j, other := range nodes {
-			if i < j {
-				r.c.Join = append(r.c.Join, other.c.GossipAddr)
-			}
-		}
-		t.Cleanup(func() {
-			err := r.Close()
-			if !r.failed {
-				require.NoError(t, err)
-				return
-			}
-			awaitReleased(t, r.c.DataDir)
-		})
-		awaitReady(t, r.Node)
-	}
-	for _, r := range nodes { // after this entry, an idle cluster writes none
-		require.Eventually(t, func() bool { return len(r.group.FSM.Kinds()) == len(nodes) }, time.Minute, time.Millisecond)
-	}
-	return nodes
-}
-
-var fixedPorts atomic.Int32
-
-// fixedAddr returns a free address whose port the kernel gives to no other socket while its node is down. The
-// ports are below the ranges of all other tests.
-func fixedAddr() string {
-	for {
-		addr := fmt.Sprint("127.0.0.1:", 2000+fixedPorts.Add(1)%2000)
-		if transport.CheckFree("test", addr, true) == nil {
-			return addr
-		}
-	}
-}
-
-// awaitRecorded waits until a node has recorded in node.json that it belongs to its cluster. Its
-// files then stay as they are while nobody publishes.
-func awaitRecorded(t *testing.T, n *Node) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		own := n.dir.Identity()
-		return own.MemberAt > 0 && len(own.Founding) == 0
-	}, time.Minute, time.Millisecond)
-}
-
-// awaitReleased waits until a failed node no longer writes to its directory, because the test
-// removes it next.
-func awaitReleased(t *testing.T, dir string) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		_, lock, err := datadir.OpenStopped(dir)
-		return err == nil && datadir.Release(lock) == nil
-	}, time.Minute, 10*time.Millisecond, "the failed node lets go of its directory")
-}
-
-func (r *restartable) restart() {
-	r.t.Helper()
-	n, err := newAgain(r.t, r.c)
-	require.NoError(r.t, err)
-	r.Node = n
-}
-
-// newAgain calls New for a node that was down, until its ports and directory are free. A failed
-// node may hold them for longer than Run takes.
-func newAgain(t *testing.T, c Config) (n *Node, err error) {
-	t.Helper()
-	require.EventuallyWithT(t, func(collect *assert.CollectT) {
-		n, err = New(c)
-		assert.NotErrorIs(collect, err, syscall.EADDRINUSE)
-		assert.NotErrorIs(collect, err, ErrDirectoryInUse)
-	}, 2*time.Minute, 100*time.Millisecond, "the ports and the directory of node %s are free", c.Name)
-	return n, err
-}
 
 // Another process may hold a port for another moment.
 func TestStartWaitsForItsPorts(t *testing.T) {
@@ -144,95 +37,6 @@ func TestStartWaitsForItsPorts(t *testing.T) {
 	require.NoError(t, n.Close())
 }
 
-// startError returns the error that prevents a node with the configuration c from running. New asks
-// the other nodes for it. If they don't respond within a second, for example on a busy machine, the
-// node starts, and must detect the problem soon afterwards.
-func startError(t *testing.T, c Config) error {
-	t.Helper()
-	begin := time.Now()
-	n, err := newAgain(t, c)
-	if err != nil {
-		return err
-	}
-	t.Cleanup(func() { _ = n.Close() })
-	require.Greater(t, time.Since(begin), time.Second, "node %s has not waited for the others", c.Name)
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(context.Background()) }()
-	select {
-	case err = <-ended:
-	case <-time.After(time.Minute):
-		require.Fail(t, "the node goes on", "%s", c.Name)
-	}
-	if err == nil { // it has left its cluster, and its directory records that
-		_, err = newAgain(t, c)
-	}
-	return err
-}
-
-// leaderOf returns the leader and the other nodes. It waits for a leader, because a busy machine
-// may briefly have none.
-func leaderOf(t *testing.T, nodes []*restartable) (leader *restartable, others []*restartable) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		id, _, _ := nodes[0].group.Leader()
-		leader, others = nil, nil
-		for _, n := range nodes {
-			if n.ID() == id.String() {
-				leader = n
-			} else {
-				others = append(others, n)
-			}
-		}
-		return leader != nil
-	}, time.Minute, 10*time.Millisecond, "there is a leader")
-	return leader, others
-}
-
-// handOver hands leadership to the node to, or to any other node, and returns the new leader. It
-// retries because Raft aborts a transfer after one election timeout, and a busy machine may briefly
-// have no leader.
-func handOver(t *testing.T, by *Node, to string) (leader string) {
-	t.Helper()
-	require.Eventually(t, func() (ok bool) {
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-		defer cancel()
-		var err error
-		leader, err = by.TransferLeadership(ctx, to)
-		return err == nil
-	}, time.Minute, 20*time.Millisecond, "leadership is handed over")
-	return leader
-}
-
-// requireCounters waits until all nodes have applied the same index, and requires equal states and
-// the counters want.
-func requireCounters(t *testing.T, nodes []*restartable, want store.Counters) {
-	t.Helper()
-	require.Equal(t, want, awaitSameState(t, nodes).Counters)
-}
-
-// awaitSameState waits until all nodes have applied the same index, and requires equal states and
-// digests.
-func awaitSameState(t *testing.T, nodes []*restartable) store.State {
-	t.Helper()
-	// The states are read first, because the cluster may write another entry at any time, as after an
-	// election.
-	states, digests := make([]store.State, len(nodes)), make([]raftfsm.Digest, len(nodes))
-	require.Eventually(t, func() bool {
-		for i, n := range nodes {
-			states[i], digests[i] = n.group.FSM.State()
-			if at := states[0].Applied; states[i].Applied != at || n.group.CommitIndex() != at.Index {
-				return false
-			}
-		}
-		return true
-	}, time.Minute, 10*time.Millisecond, "the nodes get level")
-	for i, n := range nodes {
-		require.Equal(t, states[0], states[i], "node %s", n.c.Name)
-		require.Equal(t, digests[0], digests[i], "node %s", n.c.Name)
-	}
-	return states[0]
-}
-
 // bulky returns events that are large enough to fill small logs quickly.
 func bulky(from, to int) []oncelog.Event {
 	var es []oncelog.Event
@@ -247,39 +51,41 @@ func bulky(from, to int) []oncelog.Event {
 // The log is truncated often. A follower that needs the truncated part gets a snapshot.
 func TestAFollowerBehindTheLogGetsASnapshotAndKnowsEveryKey(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.SnapshotBytes, c.TrailingBytes = 64<<10, 1 })
-	leader, others := leaderOf(t, nodes)
-	lagging, alive := others[0], others[1]
-	require.NoError(t, lagging.Close())
-	const n = 3000
-	for at := 0; at < n; at += 100 {
-		_, err := alive.publish(t.Context(), bulky(at, at+100))
-		require.NoError(t, err)
-	}
-	at := lagging.group.Store.Applied().Index
-	require.Eventually(t, func() bool {
-		kept, err1 := leader.group.Log.FirstIndex()
-		alsoKept, err2 := alive.group.Log.FirstIndex()
-		return err1 == nil && err2 == nil && min(kept, alsoKept) > at+1
-	}, time.Minute, 10*time.Millisecond, "the part that the follower needs is truncated")
-
-	lagging.restart()
-	awaitReady(t, lagging.Node)
-	require.Eventually(t, func() bool {
-		first, err := lagging.group.Log.FirstIndex()
-		return err == nil && (first == 0 || first > at)
-	}, time.Minute, time.Millisecond, "what its log held before the snapshot goes: some of it may never have been committed")
-	for at := 0; at < n; at += 500 {
-		receipts, err := lagging.publish(t.Context(), bulky(at, at+500))
-		require.NoError(t, err)
-		for i, r := range receipts {
-			require.Equal(t, oncelog.Receipt{Key: r.Key, Status: oncelog.Duplicate, ID: uint64(at + i + 1)}, r)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, func(c *Config) { c.SnapshotBytes, c.TrailingBytes = 64<<10, 1 })
+		leader, others := leaderOf(t, nodes)
+		lagging, alive := others[0], others[1]
+		require.NoError(t, lagging.Close())
+		const n = 3000
+		for at := 0; at < n; at += 100 {
+			_, err := alive.publish(t.Context(), bulky(at, at+100))
+			require.NoError(t, err)
 		}
-	}
-	requireCounters(t, nodes, store.Counters{Received: 2 * n, Unique: n, Duplicates: n})
-	for _, node := range nodes {
-		require.Less(t, sizeOf(t, filepath.Join(node.c.DataDir, raftlog.File)), int64(40<<20), "the log on disk is bounded")
-	}
+		at := lagging.group.Store.Applied().Index
+		require.Eventually(t, func() bool {
+			kept, err1 := leader.group.Log.FirstIndex()
+			alsoKept, err2 := alive.group.Log.FirstIndex()
+			return err1 == nil && err2 == nil && min(kept, alsoKept) > at+1
+		}, time.Minute, 10*time.Millisecond, "the part that the follower needs is truncated")
+
+		lagging.restart()
+		awaitReady(t, lagging.Node)
+		require.Eventually(t, func() bool {
+			first, err := lagging.group.Log.FirstIndex()
+			return err == nil && (first == 0 || first > at)
+		}, time.Minute, time.Millisecond, "what its log held before the snapshot goes: some of it may never have been committed")
+		for at := 0; at < n; at += 500 {
+			receipts, err := lagging.publish(t.Context(), bulky(at, at+500))
+			require.NoError(t, err)
+			for i, r := range receipts {
+				require.Equal(t, oncelog.Receipt{Key: r.Key, Status: oncelog.Duplicate, ID: uint64(at + i + 1)}, r)
+			}
+		}
+		requireCounters(t, nodes, store.Counters{Received: 2 * n, Unique: n, Duplicates: n})
+		for _, node := range nodes {
+			require.Less(t, sizeOf(t, filepath.Join(node.c.DataDir, raftlog.File)), int64(40<<20), "the log on disk is bounded")
+		}
+	})
 }
 
 // sizeOf returns the size of a file, or of all files in a directory.
@@ -315,131 +121,139 @@ func (l *lossySubmitter) submit(ctx context.Context, command []byte) ([]store.Ou
 // A node retries a batch whose reply was lost after the commit.
 func TestABatchWhoseReplyIsLostIsAppliedOnce(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	_, others := leaderOf(t, nodes)
-	n := others[0]
-	lossy := lossySubmitter{Node: n.Node}
-	n.proposer.Close() // it hasn't sent anything yet, and is replaced
-	own := n.dir.Identity()
-	n.proposer = ingest.NewProposer(raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}, lossy.submit, n.leaderMoved, n.config.QueueBytes)
-	n.background.Go(n.proposer.Run)
-	for round := range 5 { // each round has at least one batch, and two replies are lost
-		var asking sync.WaitGroup
-		for i := range 6 {
-			asking.Go(func() {
-				e := someEvent(fmt.Sprint(round, i))
-				receipts, err := n.publish(t.Context(), []oncelog.Event{e, e})
-				require.NoError(t, err)
-				require.Equal(t, oncelog.Stored, receipts[0].Status, "answered as the first time")
-				require.Equal(t, oncelog.Duplicate, receipts[1].Status)
-			})
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		_, others := leaderOf(t, nodes)
+		n := others[0]
+		lossy := lossySubmitter{Node: n.Node}
+		n.proposer.Close() // it hasn't sent anything yet, and is replaced
+		own := n.dir.Identity()
+		n.proposer = ingest.NewProposer(raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}, lossy.submit, n.leaderMoved, n.config.QueueBytes)
+		n.background.Go(n.proposer.Run)
+		for round := range 5 { // each round has at least one batch, and two replies are lost
+			var asking sync.WaitGroup
+			for i := range 6 {
+				asking.Go(func() {
+					e := someEvent(fmt.Sprint(round, i))
+					receipts, err := n.publish(t.Context(), []oncelog.Event{e, e})
+					require.NoError(t, err)
+					require.Equal(t, oncelog.Stored, receipts[0].Status, "answered as the first time")
+					require.Equal(t, oncelog.Duplicate, receipts[1].Status)
+				})
+			}
+			asking.Wait()
 		}
-		asking.Wait()
-	}
-	require.GreaterOrEqual(t, lossy.lost.Load(), int64(15), "replies were lost")
-	requireCounters(t, nodes, store.Counters{Received: 60, Unique: 30, Duplicates: 30})
+		require.GreaterOrEqual(t, lossy.lost.Load(), int64(15), "replies were lost")
+		requireCounters(t, nodes, store.Counters{Received: 60, Unique: 30, Duplicates: 30})
+	})
 }
 
 // A node that has lost its disk returns at its old address while another voter is down. It must not
 // vote: two of the three voters would then form a majority, but one of them remembers nothing.
 func TestAWipedNodeHasNoVoteUntilItHasCaughtUp(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	_, err := nodes[0].publish(t.Context(), bulky(0, 100))
-	require.NoError(t, err)
-	stays, wiped, away := nodes[0], nodes[1], nodes[2]
-	before := wiped.ID()
-	require.NoError(t, away.Close())
-	require.NoError(t, wiped.Close())
-	require.NoError(t, os.RemoveAll(wiped.c.DataDir))
-	wiped.restart()
-	require.NotEqual(t, before, wiped.ID())
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		_, err := nodes[0].publish(t.Context(), bulky(0, 100))
+		require.NoError(t, err)
+		stays, wiped, away := nodes[0], nodes[1], nodes[2]
+		before := wiped.ID()
+		require.NoError(t, away.Close())
+		require.NoError(t, wiped.Close())
+		require.NoError(t, os.RemoveAll(wiped.c.DataDir))
+		wiped.restart()
+		require.NotEqual(t, before, wiped.ID())
 
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	_, err = stays.publish(ctx, []oncelog.Event{someEvent("lonely")})
-	require.Error(t, err, "one of three, and one that remembers nothing, are no quorum")
-	require.Zero(t, wiped.group.Store.Applied().Index)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		_, err = stays.publish(ctx, []oncelog.Event{someEvent("lonely")})
+		require.Error(t, err, "one of three, and one that remembers nothing, are no quorum")
+		require.Zero(t, wiped.group.Store.Applied().Index)
 
-	away.restart()
-	awaitReady(t, away.Node, stays.Node)
-	require.Eventually(t, func() bool {
-		c, err := stays.Cluster(t.Context())
-		if err != nil || len(c.Nodes) != 3 {
-			return false
-		}
-		for _, m := range c.Nodes {
-			if m.ID == before || m.Role == oncelog.Nonvoter {
+		away.restart()
+		awaitReady(t, away.Node, stays.Node)
+		require.Eventually(t, func() bool {
+			c, err := stays.Cluster(t.Context())
+			if err != nil || len(c.Nodes) != 3 {
 				return false
 			}
+			for _, m := range c.Nodes {
+				if m.ID == before || m.Role == oncelog.Nonvoter {
+					return false
+				}
+			}
+			return true
+		}, time.Minute, 50*time.Millisecond, "the new node takes the place of the one it was")
+		receipts, err := wiped.publish(t.Context(), bulky(0, 100))
+		require.NoError(t, err)
+		for i, r := range receipts {
+			require.Equal(t, oncelog.Duplicate, r.Status)
+			require.Equal(t, uint64(i+1), r.ID)
 		}
-		return true
-	}, time.Minute, 50*time.Millisecond, "the new node takes the place of the one it was")
-	receipts, err := wiped.publish(t.Context(), bulky(0, 100))
-	require.NoError(t, err)
-	for i, r := range receipts {
-		require.Equal(t, oncelog.Duplicate, r.Status)
-		require.Equal(t, uint64(i+1), r.ID)
-	}
+	})
 }
 
 // A new leader has nothing to commit until someone publishes an event. It must still serve reads.
 func TestAReadRightAfterAnElectionAnswers(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	for range 5 {
-		handOver(t, nodes[0].Node, "")
-		for _, n := range nodes {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			_, err := n.Stats(ctx, oncelog.Linearizable)
-			cancel()
-			require.NoError(t, err)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		for range 5 {
+			handOver(t, nodes[0].Node, "")
+			for _, n := range nodes {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				_, err := n.Stats(ctx, oncelog.Linearizable)
+				cancel()
+				require.NoError(t, err)
+			}
 		}
-	}
+	})
 }
 
 // Raft alone would wait up to 10 s between attempts to reach a follower that was down.
 func TestAPeerThatIsBackIsReachedSoon(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	leader, others := leaderOf(t, nodes)
-	away := others[0]
-	to := away.group.Transport.LocalAddr()
-	require.NoError(t, away.Close())
-	streams := transport.RaftLayer{Streams: transport.NewStreams("the test"), Dialer: leader.dialer}
-	dialled := make(chan error, 1)
-	go func() {
-		conn, err := streams.Dial(to, time.Minute)
-		if err == nil {
-			err = conn.Close()
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		away := others[0]
+		to := away.group.Transport.LocalAddr()
+		require.NoError(t, away.Close())
+		streams := transport.RaftLayer{Streams: transport.NewStreams("the test"), Dialer: leader.dialer}
+		dialled := make(chan error, 1)
+		go func() {
+			conn, err := streams.Dial(to, time.Minute)
+			if err == nil {
+				err = conn.Close()
+			}
+			dialled <- err
+		}()
+		select {
+		case err := <-dialled:
+			require.Fail(t, "nobody is there", "%v", err)
+		case <-time.After(3 * transport.RedialPause):
 		}
-		dialled <- err
-	}()
-	select {
-	case err := <-dialled:
-		require.Fail(t, "nobody is there", "%v", err)
-	case <-time.After(3 * transport.RedialPause):
-	}
-	away.restart()
-	require.NoError(t, <-dialled)
-	awaitReady(t, away.Node)
+		away.restart()
+		require.NoError(t, <-dialled)
+		awaitReady(t, away.Node)
 
-	// Nothing responds at the other node's address, as if its machine were off.
-	require.NoError(t, others[1].Close())
-	silent, err := net.Listen("tcp", others[1].raftAddr())
-	require.NoError(t, err)
-	defer func() { require.NoError(t, silent.Close()) }()
-	go func() {
-		_, err := streams.Dial(others[1].group.Transport.LocalAddr(), time.Minute)
-		dialled <- err
-	}()
-	_, err = silent.Accept()
-	require.NoError(t, err)
-	require.NoError(t, streams.Close())
-	select {
-	case err := <-dialled:
-		require.ErrorIs(t, err, net.ErrClosed)
-	case <-time.After(4 * time.Second): // a handshake has 5 s
-		require.Fail(t, "a node that stops waits for one that is off")
-	}
+		// Nothing responds at the other node's address, as if its machine were off.
+		require.NoError(t, others[1].Close())
+		silent, err := others[1].c.Network.Listen(t.Context(), "tcp", others[1].raftAddr())
+		require.NoError(t, err)
+		defer func() { require.NoError(t, silent.Close()) }()
+		go func() {
+			_, err := streams.Dial(others[1].group.Transport.LocalAddr(), time.Minute)
+			dialled <- err
+		}()
+		_, err = silent.Accept()
+		require.NoError(t, err)
+		require.NoError(t, streams.Close())
+		select {
+		case err := <-dialled:
+			require.ErrorIs(t, err, net.ErrClosed)
+		case <-time.After(time.Millisecond):
+			require.Fail(t, "a node that stops waits for one that is off")
+		}
+	})
 }

@@ -29,17 +29,15 @@ func holdJSON(id string, tokens int, holder string) string {
 	return usageJSON(id, fmt.Sprintf(`{"customer":"acme","tokens":%d}`, tokens), `,"limits":{"tokens":100},"holder":"`+holder+`"`)
 }
 
-func aFollower(nodes []*Node) *Node {
-	if _, err := nodes[0].group.Leads(); err == nil {
-		return nodes[1]
-	}
-	return nodes[0]
+func aFollower(nodes []*restartable) *Node {
+	_, others := leaderOf(nodes[0].t, nodes)
+	return others[0].Node
 }
 
 // The requests go to a follower, so the holds and their outcomes also travel between nodes.
 func TestHoldsThroughTheAPI(t *testing.T) {
 	t.Parallel()
-	c := caller{t, aFollower(startThree(t))}
+	c := caller{t, aFollower(startCluster(t))}
 	c.defineMeter()
 	c.want("DELETE /holds?topic=usage&event_id=r1&holder=a", "", 204)
 	require.False(t, c.n.group.FSM.Uses(raftfsm.KindHolds), "after a release alone, the cluster can still go back")
@@ -146,7 +144,7 @@ type holder interface {
 // Many goroutines compete for few keys and a small allowance, so the client's batches mix all outcomes.
 func TestHoldsInGo(t *testing.T) {
 	t.Parallel()
-	n := aFollower(startThree(t))
+	n := aFollower(startCluster(t))
 	caller{t, n}.defineMeter()
 	joined, err := client.New([]string{n.Addr()})
 	require.NoError(t, err)
@@ -226,25 +224,25 @@ func requireAHoldsLife(t *testing.T, log holder, customer string) {
 // Nothing else happens in the cluster, so the leader must add an entry. Afterwards, it adds no more.
 func TestAHoldExpiresInAnIdleCluster(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	leader, others := leaderOf(t, nodes)
-	n := others[0].Node
-	caller{t, n}.defineMeter()
-	long, short := usageHold("long", "acme", 1, "100"), usageHold("short", "acme", 1, "100")
-	short.TTL = 2 * time.Second
-	begin := time.Now()
-	for _, h := range []oncelog.Hold{long, short} {
-		_, err := n.Hold(t.Context(), h)
-		require.NoError(t, err)
-	}
-	require.NoError(t, leader.Close())
-	require.Eventually(t, func() bool { return n.group.Store.Holds().Expired > 0 }, time.Minute, 5*time.Millisecond)
-	require.GreaterOrEqual(t, time.Since(begin), short.TTL)
-	require.Equal(t, uint64(1), n.group.Store.Holds().Open())
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		n := others[0].Node
+		caller{t, n}.defineMeter()
+		long, short := usageHold("long", "acme", 1, "100"), usageHold("short", "acme", 1, "100")
+		short.TTL = 2 * time.Second
+		begin := time.Now()
+		for _, h := range []oncelog.Hold{long, short} {
+			_, err := n.Hold(t.Context(), h)
+			require.NoError(t, err)
+		}
+		require.NoError(t, leader.Close())
+		require.Eventually(t, func() bool { return n.group.Store.Holds().Expired > 0 }, time.Minute, 5*time.Millisecond)
+		require.WithinRange(t, time.Now(), begin.Add(short.TTL), begin.Add(short.TTL+2*time.Second))
+		require.Equal(t, uint64(1), n.group.Store.Holds().Open())
 
-	applied := n.group.Store.Applied()
-	require.Never(t, func() bool {
-		now := n.group.Store.Applied()
-		return now.Term == applied.Term && now.Index > applied.Index+1 // one may be a time checkpoint
-	}, 2500*time.Millisecond, 50*time.Millisecond)
+		applied := n.group.Store.Applied()
+		time.Sleep(5 * time.Second)
+		require.LessOrEqual(t, n.group.Store.Applied().Index, applied.Index+1, "one entry may be a time checkpoint")
+	})
 }

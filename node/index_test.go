@@ -12,12 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
-
-func awaitIndexed(t *testing.T, n *Node, through uint64) {
-	t.Helper()
-	require.Eventually(t, func() bool { return n.status().Index.Through == through }, time.Minute, 20*time.Millisecond)
-}
 
 // indexEntries counts the entries in all files of a node's index, from their sizes.
 func indexEntries(t *testing.T, c Config) (entries int64) {
@@ -35,32 +31,34 @@ func indexEntries(t *testing.T, c Config) (entries int64) {
 
 func TestAnErasureReachesTheIndexOfANodeThatWasDown(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Index = []string{"password"} })
-	leader, others := leaderOf(t, nodes)
-	down := others[0]
-	_, id := publishPassword(t, leader.Node) // no other event has the field
-	for i := range 5 {
-		_, err := leader.Publish(t.Context(), someEvent(strconv.Itoa(i)))
-		require.NoError(t, err)
-	}
-	for _, n := range nodes {
-		awaitIndexed(t, n.Node, id+5)
-		require.Positive(t, indexEntries(t, n.c))
-	}
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, func(c *Config) { c.Index = []string{"password"} })
+		leader, others := leaderOf(t, nodes)
+		down := others[0]
+		_, id := publishPassword(t, leader.Node) // no other event has the field
+		for i := range 5 {
+			_, err := leader.Publish(t.Context(), someEvent(strconv.Itoa(i)))
+			require.NoError(t, err)
+		}
+		for _, n := range nodes {
+			testenv.Eventually(t, func() bool { return n.Node.status().Index.Through == id+5 }, time.Minute, 20*time.Millisecond)
+			require.Positive(t, indexEntries(t, n.c))
+		}
 
-	require.NoError(t, down.Close())
-	_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
-	require.NoError(t, err)
-	require.Equal(t, int64(1), indexEntries(t, down.c))
-	down.restart()
-	awaitPending(t, leader.Node)
-	for _, n := range nodes {
-		require.Zero(t, indexEntries(t, n.c))
-	}
-	for _, n := range nodes {
-		awaitIndexed(t, n.Node, id+5)
-		require.Zero(t, indexEntries(t, n.c), "the new file has no entry either")
-	}
+		require.NoError(t, down.Close())
+		_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+		require.NoError(t, err)
+		require.Equal(t, int64(1), indexEntries(t, down.c))
+		down.restart()
+		awaitPending(t, leader.Node)
+		for _, n := range nodes {
+			require.Zero(t, indexEntries(t, n.c))
+		}
+		for _, n := range nodes {
+			testenv.Eventually(t, func() bool { return n.Node.status().Index.Through == id+5 }, time.Minute, 20*time.Millisecond)
+			require.Zero(t, indexEntries(t, n.c), "the new file has no entry either")
+		}
+	})
 }
 
 func TestTheStatusNamesAnIndexedFieldThatNoEventHas(t *testing.T) {

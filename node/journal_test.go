@@ -141,36 +141,40 @@ func TestAnotherNodesLogLeavesTheJournalAlone(t *testing.T) {
 
 func TestDisableJournalStillReplaysOne(t *testing.T) {
 	t.Parallel()
-	c := testNode(t, "alone")
-	crashWithJournal(t, c)
-	c.DisableJournal = true
-	n := start(t, c)
-	requireEventSurvived(t, n)
-	require.Never(t, func() bool { return usesJournal(n) }, 5*journalPoll, 10*time.Millisecond)
-	require.NoError(t, n.Crash())
-	requireNoJournal(t, c)
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "alone")
+		crashWithJournal(t, c)
+		c.DisableJournal = true
+		n := start(t, c)
+		requireEventSurvived(t, n)
+		require.Never(t, func() bool { return usesJournal(n) }, 5*journalPoll, 10*time.Millisecond)
+		require.NoError(t, n.Crash())
+		requireNoJournal(t, c)
+	})
 }
 
 func TestAfterAnUpgradeTheJournalWaitsForAHealthyNode(t *testing.T) {
 	t.Parallel()
-	c := testNode(t, "format-1")
-	c.DataDir, c.probation = firstFormat(t), time.Second
-	var free atomic.Uint64
-	c.free = func() (uint64, error) { return free.Load(), nil }
-	n := start(t, c)
-	require.Never(t, func() bool { return usesJournal(n) }, 2*c.probation, 10*time.Millisecond, "the disk is full")
-	require.NoError(t, n.Crash())
-	requireNoJournal(t, c)
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "format-1")
+		c.DataDir, c.probation = firstFormat(t), time.Second
+		var free atomic.Uint64
+		c.free = func() (uint64, error) { return free.Load(), nil }
+		n := start(t, c)
+		require.Never(t, func() bool { return usesJournal(n) }, 2*c.probation, 10*time.Millisecond, "the disk is full")
+		require.NoError(t, n.Crash())
+		requireNoJournal(t, c)
 
-	free.Store(1 << 40)
-	begun := time.Now()
-	n = start(t, c)
-	awaitJournal(t, n)
-	require.Greater(t, time.Since(begun), c.probation)
-	require.NoError(t, n.Close())
+		free.Store(1 << 40)
+		begun := time.Now()
+		n = start(t, c)
+		awaitJournal(t, n)
+		require.Greater(t, time.Since(begun), c.probation)
+		require.NoError(t, n.Close())
 
-	c.probation = time.Hour // it's only for the first time
-	awaitJournal(t, start(t, c))
+		c.probation = time.Hour // it's only for the first time
+		awaitJournal(t, start(t, c))
+	})
 }
 
 // Holds and refused events are only in the Raft log, and the journal keeps them long after they have moved on.
@@ -221,18 +225,20 @@ func TestErasuresReachTheJournal(t *testing.T) {
 // peers.json makes the survivor the only source of the log, so it needs everything in its journal.
 func TestARecoveryKeepsTheEntriesOfTheJournal(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	survivor := nodes[0]
-	awaitJournal(t, survivor.Node)
-	awaitReady(t, survivor.Node)
-	_, err := survivor.Publish(t.Context(), someEvent("before the crash"))
-	require.NoError(t, err)
-	awaitSameState(t, nodes)
-	peers := fmt.Sprintf(`[{"id":%q,"address":%q}]`, survivor.ID(), survivor.raftAddr())
-	for _, n := range nodes {
-		require.NoError(t, n.Crash())
-	}
-	require.NoError(t, os.WriteFile(filepath.Join(survivor.c.DataDir, "peers.json"), []byte(peers), 0o600))
-	survivor.restart()
-	requireEventSurvived(t, survivor.Node)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		survivor := nodes[0]
+		awaitJournal(t, survivor.Node)
+		awaitReady(t, survivor.Node)
+		_, err := survivor.Publish(t.Context(), someEvent("before the crash"))
+		require.NoError(t, err)
+		awaitSameState(t, nodes)
+		peers := fmt.Sprintf(`[{"id":%q,"address":%q}]`, survivor.ID(), survivor.raftAddr())
+		for _, n := range nodes {
+			require.NoError(t, n.Crash())
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(survivor.c.DataDir, "peers.json"), []byte(peers), 0o600))
+		survivor.restart()
+		requireEventSurvived(t, survivor.Node)
+	})
 }

@@ -71,144 +71,156 @@ func dated(event string, at time.Time) string {
 
 func TestAnUnchangedRetryIsNeverStoredAgain(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	a.keepKeys("usage", keptKeys)
-	a.fillEra("usage", "e")
-	retry := usageJSON("e0", `{"customer":"acme","tokens":0}`, "")
-	a.pass(keptKeys - time.Hour)
-	a.want("GET /topics", "", 200, `"retained":0`, `"keys":10000}`)
-	a.want("POST /publish", retry, 200, `"duplicate"`)
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		a.keepKeys("usage", keptKeys)
+		a.fillEra("usage", "e")
+		retry := usageJSON("e0", `{"customer":"acme","tokens":0}`, "")
+		a.pass(keptKeys - time.Hour)
+		a.want("GET /topics", "", 200, `"retained":0`, `"keys":10000}`)
+		a.want("POST /publish", retry, 200, `"duplicate"`)
 
-	a.pass(2 * time.Hour)
-	a.want("GET /topics", "", 200, `"keys":0,"key_horizon":"2026-03-10T00:00:00Z"`)
-	before, fresh := a.n.group.Store.Progress().Counters, dated(usageJSON("new", `{}`, ""), a.clock.now())
-	const tooOld = "is too old to check for duplicates; the event may have been stored before"
-	a.want("POST /publish", retry, 422, `"/timestamp"`, tooOld)
-	a.want("POST /publish\nPrefer: respond-async", retry, 422, tooOld)
-	a.want("POST /publish/batch", "["+fresh+","+retry+"]", 422, `"/1/timestamp"`)
-	a.want("POST /publish", dated(retry, a.clock.now().Add(25*time.Hour)), 422, "more than a day ahead")
-	a.want("POST /publish\nContent-Type: application/cloudevents+json",
-		`{"specversion":"1.0","type":"usage","source":"s","id":"1","time":"2026-03-10T00:00:00Z"}`, 422, `"/time"`)
-	a.want("GET /events?topic=usage&event_id=e0&whole=1", "", 410, `"key_horizon":"2026-03-10T00:00:00Z"`)
-	// This event has passed the node's check just before the drop.
-	pieces := ingest.Split([]oncelog.Event{usageEvent("e0", "acme", 0, "")}, time.Now().Add(time.Minute))
-	require.NoError(t, a.n.proposer.Reserve(pieces))
-	_, err := a.n.proposer.Send(t.Context(), pieces)
-	require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
-	require.Equal(t, before, a.n.group.Store.Progress().Counters)
+		a.pass(2 * time.Hour)
+		a.want("GET /topics", "", 200, `"keys":0,"key_horizon":"2026-03-10T00:00:00Z"`)
+		before, fresh := a.n.group.Store.Progress().Counters, dated(usageJSON("new", `{}`, ""), a.clock.now())
+		const tooOld = "is too old to check for duplicates; the event may have been stored before"
+		a.want("POST /publish", retry, 422, `"/timestamp"`, tooOld)
+		a.want("POST /publish\nPrefer: respond-async", retry, 422, tooOld)
+		a.want("POST /publish/batch", "["+fresh+","+retry+"]", 422, `"/1/timestamp"`)
+		a.want("POST /publish", dated(retry, a.clock.now().Add(25*time.Hour)), 422, "more than a day ahead")
+		a.want("POST /publish\nContent-Type: application/cloudevents+json",
+			`{"specversion":"1.0","type":"usage","source":"s","id":"1","time":"2026-03-10T00:00:00Z"}`, 422, `"/time"`)
+		a.want("GET /events?topic=usage&event_id=e0&whole=1", "", 410, `"key_horizon":"2026-03-10T00:00:00Z"`)
+		// This event has passed the node's check just before the drop.
+		pieces := ingest.Split([]oncelog.Event{usageEvent("e0", "acme", 0, "")}, time.Now().Add(time.Minute))
+		require.NoError(t, a.n.proposer.Reserve(pieces))
+		_, err := a.n.proposer.Send(t.Context(), pieces)
+		require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
+		require.Equal(t, before, a.n.group.Store.Progress().Counters)
 
-	a.want("POST /publish/batch\nContent-Type: application/x-ndjson", retry+"\n"+fresh+"\n", 200, tooOld, `"stored"`)
-	a.want("POST /publish", usageJSON("new", `{}`, ""), 200, `"duplicate"`)
-	a.want("POST /publish", dated(usageJSON("e1", `{}`, ""), a.clock.now()), 200, `"stored"`)
-	a.want("PUT /meters/wallet", `{"topics":["a"],"sum":"n","grants":"usage","after":10002}`, 409, "have expired")
+		a.want("POST /publish/batch\nContent-Type: application/x-ndjson", retry+"\n"+fresh+"\n", 200, tooOld, `"stored"`)
+		a.want("POST /publish", usageJSON("new", `{}`, ""), 200, `"duplicate"`)
+		a.want("POST /publish", dated(usageJSON("e1", `{}`, ""), a.clock.now()), 200, `"stored"`)
+		a.want("PUT /meters/wallet", `{"topics":["a"],"sum":"n","grants":"usage","after":10002}`, 409, "have expired")
 
-	a.want("DELETE /retention?topic=usage", "", 204)
-	a.want("POST /publish", retry, 422, tooOld)
-	a.want("POST /publish", dated(retry, a.clock.now().AddDate(1, 0, 0)), 200, `"stored"`)
+		a.want("DELETE /retention?topic=usage", "", 204)
+		a.want("POST /publish", retry, 422, tooOld)
+		a.want("POST /publish", dated(retry, a.clock.now().AddDate(1, 0, 0)), 200, `"stored"`)
+	})
 }
 
 func TestOnlyARenewalPassesTheKeyHorizon(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	a.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
-	a.keepKeys("usage", time.Minute)
-	hold := usageHold("job", "acme", 1, "100")
-	hold.TTL = oncelog.MaxHoldTTL
-	_, err := a.n.Hold(t.Context(), hold)
-	require.NoError(t, err)
-	a.fillEra("usage", "e")
-	for range 2 { // the keys wait for the hold for a day
-		a.pass(13 * time.Hour)
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		a.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
+		a.keepKeys("usage", time.Minute)
+		hold := usageHold("job", "acme", 1, "100")
+		hold.TTL = oncelog.MaxHoldTTL
+		_, err := a.n.Hold(t.Context(), hold)
+		require.NoError(t, err)
+		a.fillEra("usage", "e")
+		for range 2 { // the keys wait for the hold for a day
+			a.pass(13 * time.Hour)
+			_, err = a.n.Hold(t.Context(), hold)
+			require.NoError(t, err)
+		}
+
 		_, err = a.n.Hold(t.Context(), hold)
 		require.NoError(t, err)
-	}
-
-	_, err = a.n.Hold(t.Context(), hold)
-	require.NoError(t, err)
-	a.want("POST /holds", holdJSON("e0", 1, "me"), 422, `"/timestamp"`)
-	a.want("POST /publish", usageJSON("job", `{}`, ""), 422, `"/timestamp"`)
-	a.want("POST /publish", dated(usageJSON("job", `{}`, ""), a.clock.now().AddDate(1, 0, 0)), 422, "ahead")
-	require.NoError(t, a.n.Release(t.Context(), hold.Key(), hold.Holder))
-	require.Zero(t, a.n.group.Store.Holds().Open())
+		a.want("POST /holds", holdJSON("e0", 1, "me"), 422, `"/timestamp"`)
+		a.want("POST /publish", usageJSON("job", `{}`, ""), 422, `"/timestamp"`)
+		a.want("POST /publish", dated(usageJSON("job", `{}`, ""), a.clock.now().AddDate(1, 0, 0)), 422, "ahead")
+		require.NoError(t, a.n.Release(t.Context(), hold.Key(), hold.Holder))
+		require.Zero(t, a.n.group.Store.Holds().Open())
+	})
 }
 
 func TestKeysWaitForAnOpenHold(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	a.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
-	a.keepKeys("usage", time.Minute)
-	place := func(id string) oncelog.Event {
-		hold := usageHold(id, "acme", 1, "100")
-		hold.Timestamp, hold.TTL = a.clock.now(), oncelog.MaxHoldTTL
-		_, err := a.n.Hold(t.Context(), hold)
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		a.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
+		a.keepKeys("usage", time.Minute)
+		place := func(id string) oncelog.Event {
+			hold := usageHold(id, "acme", 1, "100")
+			hold.Timestamp, hold.TTL = a.clock.now(), oncelog.MaxHoldTTL
+			_, err := a.n.Hold(t.Context(), hold)
+			require.NoError(t, err)
+			return usageAt(hold.Timestamp, id, "acme", 1)
+		}
+		early := place("early")
+		a.fillEra("usage", "e")
+		place("late")
+		a.pass(20 * time.Minute)
+		assert.Contains(t, a.n.status().KeyWarning, "an open hold")
+		_, err := a.n.Publish(t.Context(), early)
 		require.NoError(t, err)
-		return usageAt(hold.Timestamp, id, "acme", 1)
-	}
-	early := place("early")
-	a.fillEra("usage", "e")
-	place("late")
-	a.pass(20 * time.Minute)
-	assert.Contains(t, a.n.status().KeyWarning, "an open hold")
-	_, err := a.n.Publish(t.Context(), early)
-	require.NoError(t, err)
 
-	a.pass(time.Minute)
-	require.Equal(t, early.Timestamp, a.n.group.Store.KeyHorizon("usage"), "a later hold is no reason to wait")
+		a.pass(time.Minute)
+		require.Equal(t, early.Timestamp, a.n.group.Store.KeyHorizon("usage"), "a later hold is no reason to wait")
+	})
 }
 
 func TestAGaugeShowsOverdueKeys(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	overdue := func() float64 { return metric(t, a.n, "oncelog_keys_overdue_seconds", "") }
-	a.fillEra("usage", "old")
-	a.keepKeys("usage", time.Hour)
-	a.pass(time.Minute)
-	a.pass(5 * time.Hour)
-	require.Zero(t, overdue(), "keys from before the rule always stay for another day")
-	a.want("POST /publish", dated(usageJSON("ahead", `{}`, ""), a.clock.now().Add(9*time.Hour)), 200)
-	a.fillEra("usage", "new")
-	a.pass(5 * time.Hour)
-	require.InDelta(t, (4 * time.Hour).Seconds(), overdue(), 1800)
-	a.pass(6 * time.Hour)
-	require.Zero(t, overdue())
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		overdue := func() float64 { return metric(t, a.n, "oncelog_keys_overdue_seconds", "") }
+		a.fillEra("usage", "old")
+		a.keepKeys("usage", time.Hour)
+		a.pass(time.Minute)
+		a.pass(5 * time.Hour)
+		require.Zero(t, overdue(), "keys from before the rule always stay for another day")
+		a.want("POST /publish", dated(usageJSON("ahead", `{}`, ""), a.clock.now().Add(9*time.Hour)), 200)
+		a.fillEra("usage", "new")
+		a.pass(5 * time.Hour)
+		require.InDelta(t, (4 * time.Hour).Seconds(), overdue(), 1800)
+		a.pass(6 * time.Hour)
+		require.Zero(t, overdue())
+	})
 }
 
 func TestEarlierKeysExpireUnlessADateOrABalanceKeepsThem(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	future := dated(usageJSON("future", `{}`, ""), time.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC))
-	a.want("POST /publish", future, 200)
-	a.want("PUT /meters/wallet", `{"topics":["a"],"sum":"n","grants":"upgrade"}`, 201)
-	a.fillEra("usage", "old")
-	a.fillEra("upload", "old")
-	a.keepKeys("u*", keptKeys)
-	dayAfterRule := a.clock.now().Add(24 * time.Hour)
-	a.want("DELETE /meters/wallet", "", 204)
-	a.fillEra("upgrade", "grant")
-	a.pass(keptKeys + time.Hour)
-	require.Zero(t, a.n.group.Store.KeyHorizon("upload"))
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		future := dated(usageJSON("future", `{}`, ""), time.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC))
+		a.want("POST /publish", future, 200)
+		a.want("PUT /meters/wallet", `{"topics":["a"],"sum":"n","grants":"upgrade"}`, 201)
+		a.fillEra("usage", "old")
+		a.fillEra("upload", "old")
+		a.keepKeys("u*", keptKeys)
+		dayAfterRule := a.clock.now().Add(24 * time.Hour)
+		a.want("DELETE /meters/wallet", "", 204)
+		a.fillEra("upgrade", "grant")
+		a.pass(keptKeys + time.Hour)
+		require.Zero(t, a.n.group.Store.KeyHorizon("upload"))
 
-	secondEra := a.clock.now()
-	a.fillEra("usage", "new")
-	a.pass(keptKeys + time.Hour)
-	require.Equal(t, dayAfterRule, a.n.group.Store.KeyHorizon("upload"))
-	require.Equal(t, secondEra, a.n.group.Store.KeyHorizon("usage"))
-	require.Zero(t, a.n.group.Store.KeyHorizon("upgrade"))
-	a.want("POST /publish", future, 200, `"duplicate"`)
-	require.Eventually(t, func() bool {
-		return strings.Contains(a.want("GET /cluster", "", 200),
-			"dated up to 2099-01-01T00:00:00Z, so keep-keys counts from then (keys are also overdue in 1 other topic)")
-	}, time.Minute, 10*time.Millisecond)
+		secondEra := a.clock.now()
+		a.fillEra("usage", "new")
+		a.pass(keptKeys + time.Hour)
+		require.Equal(t, dayAfterRule, a.n.group.Store.KeyHorizon("upload"))
+		require.Equal(t, secondEra, a.n.group.Store.KeyHorizon("usage"))
+		require.Zero(t, a.n.group.Store.KeyHorizon("upgrade"))
+		a.want("POST /publish", future, 200, `"duplicate"`)
+		require.Eventually(t, func() bool {
+			return strings.Contains(a.want("GET /cluster", "", 200),
+				"dated up to 2099-01-01T00:00:00Z, so keep-keys counts from then (keys are also overdue in 1 other topic)")
+		}, time.Minute, 10*time.Millisecond)
+	})
 }
 
 func TestAClockThatJumpsAheadExpiresNoKey(t *testing.T) {
 	t.Parallel()
-	a := newAger(t)
-	a.keepKeys("usage", keptKeys)
-	a.fillEra("usage", "e")
-	a.clock.set(a.clock.now().AddDate(1, 0, 0))
-	for range 3 {
-		a.pass(time.Hour)
-	}
-	a.want("GET /topics", "", 200, `"retained":0`, `"keys":10000}`)
+	inBubble(t, func(t *testing.T) {
+		a := newAger(t)
+		a.keepKeys("usage", keptKeys)
+		a.fillEra("usage", "e")
+		a.clock.set(a.clock.now().AddDate(1, 0, 0))
+		for range 3 {
+			a.pass(time.Hour)
+		}
+		a.want("GET /topics", "", 200, `"retained":0`, `"keys":10000}`)
+	})
 }

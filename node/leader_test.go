@@ -7,58 +7,38 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm"
 )
-
-// heldLog is a Raft log that stores no entries while someone holds the lock.
-type heldLog struct {
-	*raftlog.Log
-	held *sync.Mutex
-}
-
-func (l heldLog) StoreLogs(entries []*raft.Log) error {
-	l.held.Lock()
-	defer l.held.Unlock()
-	return l.Log.StoreLogs(entries)
-}
 
 // With Raft's own transfer, the second attempt blocks all writes until the follower has caught up
 // (hashicorp/raft#696).
 func TestRepeatedTransfersToANodeThatIsBehindStopNoWrites(t *testing.T) {
 	t.Parallel()
-	held := make(map[string]*sync.Mutex)
-	nodes := startCluster(t, func(c *Config) {
-		lock := new(sync.Mutex)
-		held[c.Name], c.appends = lock, func(l *raftlog.Log) raft.LogStore { return heldLog{l, lock} }
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		behind := others[0]
+		behind.faults.shut()
+		_, err := leader.Publish(t.Context(), someEvent("missed"))
+		require.NoError(t, err)
+
+		for range 2 {
+			_, err = leader.TransferLeadership(t.Context(), behind.c.Name)
+			require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		}
+		_, err = leader.commit(raftfsm.EncodeOpen(leader.dir.Identity().ClusterID))
+		require.NoError(t, err, "the leader accepts commands")
+
+		behind.faults.open()
+		require.Equal(t, behind.c.Name, handOver(t, leader.Node, behind.c.Name))
 	})
-	leader, others := leaderOf(t, nodes)
-	behind := others[0]
-	held[behind.c.Name].Lock()
-	release := sync.OnceFunc(held[behind.c.Name].Unlock)
-	defer release()
-	_, err := leader.Publish(t.Context(), someEvent("missed"))
-	require.NoError(t, err)
-
-	for range 2 {
-		_, err = leader.TransferLeadership(t.Context(), behind.c.Name)
-		require.ErrorIs(t, err, oncelog.ErrUnavailable)
-	}
-	leader, _ = leaderOf(t, append([]*restartable{leader}, others...)) // a busy machine may have caused an election
-	_, err = leader.commit(raftfsm.EncodeOpen(leader.dir.Identity().ClusterID))
-	require.NoError(t, err, "the leader accepts commands")
-
-	release()
-	require.Equal(t, behind.c.Name, handOver(t, leader.Node, behind.c.Name))
 }
 
 // A follower needs a copy of the store, and one of the leader's tables is corrupted. The leader must
@@ -71,32 +51,34 @@ func TestALeaderWithACorruptedStoreHandsOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nodes := startCluster(t, func(c *Config) {
-				c.SnapshotBytes, c.TrailingBytes, c.Timing = 1<<20, 1, patientTiming
-			})
-			leader, others := leaderOf(t, nodes)
-			lagging, intact := others[0], others[1]
-			require.NoError(t, lagging.Close())
-			outrun(t, leader, lagging)
-			table := largestTable(t, leader.c.DataDir)
-			corruptInPlace(t, table, at(sizeOf(t, table)))
+			inBubble(t, func(t *testing.T) {
+				nodes := startCluster(t, func(c *Config) {
+					c.SnapshotBytes, c.TrailingBytes = 1<<20, 1
+				})
+				leader, others := leaderOf(t, nodes)
+				lagging, intact := others[0], others[1]
+				require.NoError(t, lagging.Close())
+				outrun(t, leader, lagging)
+				table := largestTable(t, leader.c.DataDir)
+				corruptInPlace(t, table, at(sizeOf(t, table)))
 
-			lagging.restart()
-			require.EventuallyWithT(t, func(c *assert.CollectT) {
-				view, err := intact.Cluster(t.Context())
-				require.NoError(c, err)
-				require.Equal(c, intact.c.Name, view.Leader)
-				for _, m := range view.Nodes {
-					require.True(c, m.Level, m.Name)
-					if m.Name == leader.c.Name {
-						require.Contains(c, m.Problem, table)
-						require.Contains(c, m.Problem, "empty data directory")
-					} else {
-						require.Empty(c, m.Problem)
+				lagging.restart()
+				require.EventuallyWithT(t, func(c *assert.CollectT) {
+					view, err := intact.Cluster(t.Context())
+					require.NoError(c, err)
+					require.Equal(c, intact.c.Name, view.Leader)
+					for _, m := range view.Nodes {
+						require.True(c, m.Level, m.Name)
+						if m.Name == leader.c.Name {
+							require.Contains(c, m.Problem, table)
+							require.Contains(c, m.Problem, "empty data directory")
+						} else {
+							require.Empty(c, m.Problem)
+						}
 					}
-				}
-			}, time.Minute, 50*time.Millisecond)
-			require.NoError(t, leader.Node.failed(), "the others may need its vote")
+				}, time.Minute, 50*time.Millisecond)
+				require.NoError(t, leader.Node.failed(), "the others may need its vote")
+			})
 		})
 	}
 }

@@ -39,62 +39,66 @@ func TestAChangeIsBoundToWhatItWasDecidedOn(t *testing.T) {
 // left. All nodes remain the same members.
 func TestNodesMoveToOtherAddresses(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	ids := make(map[string]string)
-	for _, n := range nodes {
-		ids[n.c.Name] = n.ID()
-	}
-	for i, n := range nodes {
-		old := n.raftAddr()
-		require.NoError(t, n.Close())
-		addr := testenv.OwnAddr()
-		if i == 0 { // only the ports change
-			host, _, _ := strings.Cut(old, ":")
-			addr = host + ":0"
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		ids := make(map[string]string)
+		for _, n := range nodes {
+			ids[n.c.Name] = n.ID()
 		}
-		n.c.HTTPAddr, n.c.RaftAddr, n.c.GossipAddr = addr, addr, addr
-		n.c.Join = nil
-		for _, other := range nodes {
-			if other != n {
-				n.c.Join = append(n.c.Join, other.GossipAddr())
+		for i, n := range nodes {
+			old := n.raftAddr()
+			require.NoError(t, n.Close())
+			addr := testenv.OwnAddr()
+			if i == 0 { // only the ports change
+				host, _, _ := strings.Cut(old, ":")
+				addr = host + ":0"
+			}
+			n.c.HTTPAddr, n.c.RaftAddr, n.c.GossipAddr = addr, addr, addr
+			n.c.Join = nil
+			for _, other := range nodes {
+				if other != n {
+					n.c.Join = append(n.c.Join, other.GossipAddr())
+				}
+			}
+			n.restart()
+			require.NotEqual(t, old, n.raftAddr())
+			awaitReady(t, nodes[0].Node, nodes[1].Node, nodes[2].Node)
+			_, err := n.publish(t.Context(), bulky(10*i, 10*i+10))
+			require.NoError(t, err)
+			awaitSameState(t, nodes) // the leader reaches the node at its new address
+		}
+		for _, by := range nodes {
+			c := awaitStatus(t, by.Node, hasVoters(3))
+			require.Len(t, c.Nodes, 3)
+			for i, m := range c.Nodes {
+				require.Equal(t, ids[m.Name], m.ID, "the same member")
+				require.Equal(t, nodes[i].raftAddr(), m.RaftAddr)
+				require.Equal(t, nodes[i].Addr(), m.HTTPAddr)
+				require.Equal(t, nodes[i].GossipAddr(), m.GossipAddr)
 			}
 		}
-		n.restart()
-		require.NotEqual(t, old, n.raftAddr())
-		awaitReady(t, nodes[0].Node, nodes[1].Node, nodes[2].Node)
-		_, err := n.publish(t.Context(), bulky(10*i, 10*i+10))
-		require.NoError(t, err)
-		awaitSameState(t, nodes) // the leader reaches the node at its new address
-	}
-	for _, by := range nodes {
-		c := awaitVoters(t, by.Node, 3)
-		require.Len(t, c.Nodes, 3)
-		for i, m := range c.Nodes {
-			require.Equal(t, ids[m.Name], m.ID, "the same member")
-			require.Equal(t, nodes[i].raftAddr(), m.RaftAddr)
-			require.Equal(t, nodes[i].Addr(), m.HTTPAddr)
-			require.Equal(t, nodes[i].GossipAddr(), m.GossipAddr)
-		}
-	}
+	})
 }
 
 // A dial that began with a node's old address finds the node at its new one.
 func TestAPeerThatHasMovedIsDialledWhereItIs(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	leader, others := leaderOf(t, nodes)
-	away := others[0]
-	to := away.group.Transport.LocalAddr()
-	require.NoError(t, away.Close())
-	dialled := make(chan error, 1)
-	go func() {
-		conn, err := transport.RaftLayer{Streams: transport.NewStreams("the test"), Dialer: leader.dialer}.Dial(to, time.Minute)
-		if err == nil {
-			err = conn.Close()
-		}
-		dialled <- err
-	}()
-	away.c.RaftAddr = testenv.OwnAddr()
-	away.restart()
-	require.NoError(t, <-dialled)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		away := others[0]
+		to := away.group.Transport.LocalAddr()
+		require.NoError(t, away.Close())
+		dialled := make(chan error, 1)
+		go func() {
+			conn, err := transport.RaftLayer{Streams: transport.NewStreams("the test"), Dialer: leader.dialer}.Dial(to, time.Minute)
+			if err == nil {
+				err = conn.Close()
+			}
+			dialled <- err
+		}()
+		away.c.RaftAddr = testenv.OwnAddr()
+		away.restart()
+		require.NoError(t, <-dialled)
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -14,18 +13,16 @@ import (
 )
 
 // stopApplying makes a node's state machine wait until resume is called. The node still replicates the log.
-func stopApplying(t *testing.T, n *Node) (resume func()) {
+func stopApplying(t *testing.T, n, leader *Node) (resume func()) {
 	t.Helper()
 	stopped, resumed := make(chan struct{}), make(chan struct{})
 	wait := sync.OnceFunc(func() {
 		close(stopped)
 		<-resumed
 	})
-	// The first call is made while the state machine is locked.
-	go n.group.FSM.OnSchemas(func(all map[string][]byte) {
-		wait()
-		n.schemas.Replace(all)
-	})
+	n.group.FSM.OnConsumers(func([]string) { wait() }) // it's called at the end of an entry that changes a consumer
+	_, _, err := leader.consumers.PutConsumer(t.Context(), "obstacle", oncelog.ConsumerSettings{})
+	require.NoError(t, err)
 	<-stopped
 	resume = sync.OnceFunc(func() { close(resumed) })
 	t.Cleanup(resume)
@@ -34,46 +31,37 @@ func stopApplying(t *testing.T, n *Node) (resume func()) {
 
 func TestAFollowerThatIsBehindChecksLimitsUnlessItLacksAChange(t *testing.T) {
 	t.Parallel()
-	leader, others := leaderOf(t, startCluster(t, func(c *Config) { c.Timing = patientTiming }))
-	follower, ctx := others[0], t.Context()
-	_, _, err := leader.CreateMeter(ctx, tokensMeter)
-	require.NoError(t, err)
-	_, err = leader.Hold(ctx, usageHold("first", "bolt", 1, "100"))
-	require.NoError(t, err)
-	_, err = leader.Publish(ctx, usageEvent("first", "bolt", 1, ""))
-	require.NoError(t, err)
-	require.NoError(t, follower.group.CatchUp(ctx))
-
-	resume := stopApplying(t, follower.Node)
-	_, err = leader.Publish(ctx, usageEvent("unseen", "acme", 60, ""))
-	require.NoError(t, err)
-	// On a slow machine, the leader's response can be too old. The check then waits, and is retried.
-	const attemptTime = 5 * time.Second
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		ctx, cancel := context.WithTimeout(ctx, attemptTime)
-		defer cancel()
-		_, err := follower.Publish(ctx, usageEvent("too much", "acme", 60, "100"))
-		require.ErrorIs(t, err, oncelog.ErrOverLimit)
-	}, time.Minute, time.Millisecond)
-	fits := usageHold("fits", "acme", 40, "100")
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		ctx, cancel := context.WithTimeout(ctx, attemptTime)
-		defer cancel()
-		_, err := follower.Hold(ctx, fits)
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t))
+		follower, ctx := others[0], t.Context()
+		_, _, err := leader.CreateMeter(ctx, tokensMeter)
 		require.NoError(t, err)
-	}, time.Minute, time.Millisecond)
+		_, err = leader.Hold(ctx, usageHold("first", "bolt", 1, "100"))
+		require.NoError(t, err)
+		_, err = leader.Publish(ctx, usageEvent("first", "bolt", 1, ""))
+		require.NoError(t, err)
+		require.NoError(t, follower.group.CatchUp(ctx))
 
-	_, err = leader.asCluster().Propose(ctx, raftfsm.NewSchema("usage", []byte(`{"required":["model"]}`)))
-	require.NoError(t, err)
-	time.Sleep(time.Second) // for this long, a node may check limits without knowing a change
-	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-	defer cancel()
-	_, err = follower.Publish(short, usageEvent("no model", "cato", 1, "100"))
-	require.ErrorIs(t, err, oncelog.ErrNotApplied)
-	require.ErrorContains(t, err, "only be checked with a majority")
+		resume := stopApplying(t, follower.Node, leader.Node)
+		_, err = leader.Publish(ctx, usageEvent("unseen", "acme", 60, ""))
+		require.NoError(t, err)
+		_, err = follower.Publish(ctx, usageEvent("too much", "acme", 60, "100"))
+		require.ErrorIs(t, err, oncelog.ErrOverLimit)
+		_, err = follower.Hold(ctx, usageHold("fits", "acme", 40, "100"))
+		require.NoError(t, err)
 
-	resume()
-	require.NoError(t, follower.group.CatchUp(ctx))
-	_, err = follower.Publish(ctx, usageEvent("no model", "cato", 1, "100"))
-	require.ErrorIs(t, err, oncelog.ErrInvalid)
+		_, err = leader.asCluster().Propose(ctx, raftfsm.NewSchema("usage", []byte(`{"required":["model"]}`)))
+		require.NoError(t, err)
+		time.Sleep(time.Second) // for this long, a node may check limits without knowing a change
+		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+		defer cancel()
+		_, err = follower.Publish(short, usageEvent("no model", "cato", 1, "100"))
+		require.ErrorIs(t, err, oncelog.ErrNotApplied)
+		require.ErrorContains(t, err, "only be checked with a majority")
+
+		resume()
+		require.NoError(t, follower.group.CatchUp(ctx))
+		_, err = follower.Publish(ctx, usageEvent("no model", "cato", 1, "100"))
+		require.ErrorIs(t, err, oncelog.ErrInvalid)
+	})
 }

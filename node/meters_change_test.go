@@ -19,46 +19,43 @@ func inBatch(event string) string { return strings.Replace(event, `"usage"`, `"b
 // The requests go to a follower, so the operation and its rejections also travel between nodes.
 func TestChangingABalanceThroughTheAPI(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	c := caller{t, aFollower(nodes)}
-	c.want("PUT /meters/wallet", walletJSON, 201)
-	c.want("POST /publish", grantJSON("credit", 100, forever), 200)
-	c.want("POST /publish", inBatch(acmeUses("not billed yet", 50, "")), 200)
-	c.want("POST /holds", acmeUses("held", 30, prepaid+`,"holder":"h"`), 200, `"fields":["customer","tokens"]`)
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		c := caller{t, aFollower(nodes)}
+		c.want("PUT /meters/wallet", walletJSON, 201)
+		c.want("POST /publish", grantJSON("credit", 100, forever), 200)
+		c.want("POST /publish", inBatch(acmeUses("not billed yet", 50, "")), 200)
+		c.want("POST /holds", acmeUses("held", 30, prepaid+`,"holder":"h"`), 200, `"fields":["customer","tokens"]`)
 
-	const change = `{"topics":["usage","batch"],"where":["!free"],"aliases":["tokens=units","tokens=cost.n"]}`
-	const revisions = `"revisions":[{"topics":["usage"],"where":["tokens!=13"],"aliases":[],"after":0},` +
-		`{"topics":["usage","batch"],"where":["!free"],"aliases":["tokens=units","tokens=cost.n"],"after":2}]`
-	c.want("PATCH /meters/wallet", change, 200, revisions)
-	for i, n := range nodes {
-		// The request only waits briefly for the other nodes, which may be slower than that.
-		require.Eventually(t, func() bool {
-			m, err := n.Meter(t.Context(), "wallet", oncelog.Stale)
-			return err == nil && len(m.Revisions) == 2
-		}, time.Minute, 10*time.Millisecond, "node %d doesn't know the change", i)
-		caller{t, n}.want("GET /meters/wallet?consistency=stale", "", 200, revisions)
-		caller{t, n}.want("POST /publish", inBatch(acmeUses(fmt.Sprint(i), 1, prepaid)), 200, fmt.Sprintf(`"left":{"wallet":"%d"}`, 69-i))
-	}
-	c.want("PATCH /meters/wallet", change, 200, revisions)
-	c.want("PATCH /meters/wallet", `{"topics":["batch","usage"],"protected":true}`, 200, revisions, `"protected":true`)
+		const change = `{"topics":["usage","batch"],"where":["!free"],"aliases":["tokens=units","tokens=cost.n"]}`
+		const revisions = `"revisions":[{"topics":["usage"],"where":["tokens!=13"],"aliases":[],"after":0},` +
+			`{"topics":["usage","batch"],"where":["!free"],"aliases":["tokens=units","tokens=cost.n"],"after":2}]`
+		c.want("PATCH /meters/wallet", change, 200, revisions)
+		for i, n := range nodes {
+			caller{t, n.Node}.want("GET /meters/wallet?consistency=stale", "", 200, revisions)
+			caller{t, n.Node}.want("POST /publish", inBatch(acmeUses(fmt.Sprint(i), 1, prepaid)), 200, fmt.Sprintf(`"left":{"wallet":"%d"}`, 69-i))
+		}
+		c.want("PATCH /meters/wallet", change, 200, revisions)
+		c.want("PATCH /meters/wallet", `{"topics":["batch","usage"],"protected":true}`, 200, revisions, `"protected":true`)
 
-	c.want("POST /holds", acmeUses("held", 30, prepaid+`,"holder":"h"`), 200, `"fields":["cost.n","customer","tokens","units"]`)
-	c.want("POST /publish", usageJSON("held", `{"customer":"acme","tokens":30,"units":"?","cost":{"n":7}}`, ""), 200)
-	c.want("POST /publish", usageJSON("free", `{"customer":"acme","tokens":1,"free":true}`, prepaid), 422, "the meter's conditions")
-	c.want("POST /publish", strings.Replace(grantJSON("aliased", 5, forever), "tokens", "units", 1), 422, `in the field \"tokens\"`)
-	c.want("GET /meters/wallet/totals?held=true", "", 200, `"sum":{"tokens":"10"}`, `"balance":"90"`, `"held":{"tokens":"0"}`, `"skipped":[]`)
+		c.want("POST /holds", acmeUses("held", 30, prepaid+`,"holder":"h"`), 200, `"fields":["cost.n","customer","tokens","units"]`)
+		c.want("POST /publish", usageJSON("held", `{"customer":"acme","tokens":30,"units":"?","cost":{"n":7}}`, ""), 200)
+		c.want("POST /publish", usageJSON("free", `{"customer":"acme","tokens":1,"free":true}`, prepaid), 422, "the meter's conditions")
+		c.want("POST /publish", strings.Replace(grantJSON("aliased", 5, forever), "tokens", "units", 1), 422, `in the field \"tokens\"`)
+		c.want("GET /meters/wallet/totals?held=true", "", 200, `"sum":{"tokens":"10"}`, `"balance":"90"`, `"held":{"tokens":"0"}`, `"skipped":[]`)
 
-	// Services repeat the definition that they know.
-	current := strings.Replace(walletJSON, `["usage"],"where":["tokens!=13"]`, `["batch","usage"],"where":["!free"]`, 1)
-	withAliases := func(definition, aliases string) string { return `{"aliases":` + aliases + `,` + definition[1:] }
-	for _, definition := range []string{walletJSON, current, withAliases(current, `["tokens=units","tokens=cost.n"]`)} {
-		c.want("PUT /meters/wallet", definition, 200, revisions, `"protected":true`)
-	}
-	c.want("PUT /meters/wallet", withAliases(current, `["tokens=n"]`), 409, `aliases is`, "oncelog meter change")
-	c.want("PUT /meters/wallet", withAliases(walletJSON, `["tokens=units","tokens=cost.n"]`), 409)
+		// Services repeat the definition that they know.
+		current := strings.Replace(walletJSON, `["usage"],"where":["tokens!=13"]`, `["batch","usage"],"where":["!free"]`, 1)
+		withAliases := func(definition, aliases string) string { return `{"aliases":` + aliases + `,` + definition[1:] }
+		for _, definition := range []string{walletJSON, current, withAliases(current, `["tokens=units","tokens=cost.n"]`)} {
+			c.want("PUT /meters/wallet", definition, 200, revisions, `"protected":true`)
+		}
+		c.want("PUT /meters/wallet", withAliases(current, `["tokens=n"]`), 409, `aliases is`, "oncelog meter change")
+		c.want("PUT /meters/wallet", withAliases(walletJSON, `["tokens=units","tokens=cost.n"]`), 409)
 
-	require.NotContains(t, c.want("PATCH /meters/wallet", `{"where":[],"aliases":[]}`, 200, `"where":[],"aliases":[],"after":6}]`),
-		`"grants":"grant","after":0,"aliases"`)
+		require.NotContains(t, c.want("PATCH /meters/wallet", `{"where":[],"aliases":[]}`, 200, `"where":[],"aliases":[],"after":6}]`),
+			`"grants":"grant","after":0,"aliases"`)
+	})
 }
 
 func TestAChangeThatIsImpossibleOrHasNoEffectWritesNothing(t *testing.T) {

@@ -93,7 +93,7 @@ func TestAnExpiredWindowNeverLooksEmptyOrWhole(t *testing.T) {
 func TestLimitsOnAnExpiredWindow(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c, old := caller{t, aFollower(startThree(t))}, time.Now().Add(-3*time.Hour).UTC().Truncate(time.Minute)
+	c, old := caller{t, aFollower(startCluster(t))}, time.Now().Add(-3*time.Hour).UTC().Truncate(time.Minute)
 	_, _, err := c.n.CreateMeter(t.Context(), rateMeter)
 	require.NoError(t, err)
 	call := func(id string, tokens int, rest string) string {

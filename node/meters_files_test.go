@@ -19,7 +19,7 @@ func startMetered(t *testing.T, c Config) (*Node, *client.Client) {
 	t.Helper()
 	n := start(t, c)
 	awaitReady(t, n)
-	log, err := client.New([]string{"http://" + n.Addr()})
+	log, err := client.New([]string{"http://" + n.Addr()}, client.WithDialer(dialerOf(n)))
 	require.NoError(t, err)
 	t.Cleanup(log.Close)
 	_, err = log.CreateMeter(t.Context(), tokensMeter)

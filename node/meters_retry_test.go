@@ -12,7 +12,7 @@ import (
 
 func TestARefusalSaysWhenToRetry(t *testing.T) {
 	t.Parallel()
-	n, ctx := aFollower(startThree(t)), t.Context()
+	n, ctx := aFollower(startCluster(t)), t.Context()
 	topics := tokensMeter.Topics
 	for _, m := range []oncelog.Meter{
 		{Name: "calls", Topics: topics, Window: "hour"},

@@ -68,13 +68,12 @@ func (c caller) send(request, body string) (status int, _ string) {
 	method, path, _ := strings.Cut(lines[0], " ")
 	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.n.Addr()+path, strings.NewReader(body))
 	require.NoError(c.t, err)
-	r.Close = true
 	r.Header.Set("Content-Type", "application/json")
 	for _, line := range lines[1:] {
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, value)
 	}
-	response, err := http.DefaultClient.Do(r)
+	response, err := httpClientOf(c.n).Do(r)
 	require.NoError(c.t, err)
 	text, err := io.ReadAll(response.Body)
 	require.NoError(c.t, err)
@@ -93,7 +92,7 @@ func awaitMeter(t *testing.T, n *Node, name string) {
 // The requests go to a follower, so the limits and the totals also travel between nodes.
 func TestMetersThroughTheAPI(t *testing.T) {
 	t.Parallel()
-	c := caller{t, aFollower(startThree(t))}
+	c := caller{t, aFollower(startCluster(t))}
 	c.want("POST /publish", usageJSON("early", `{"customer":"acme","tokens":60}`, ""), 200)
 	c.defineMeter()
 	c.runIntoLimit()

@@ -67,16 +67,18 @@ func TestPublishedEventsAreCounted(t *testing.T) {
 // Each remaining node counts a change of leader and the wait for the new leader.
 func TestAChangeOfLeaderIsCounted(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	changes := func(n *Node) float64 { return metric(t, n, "oncelog_raft_leader_changes_total", "") }
-	before := make(map[*Node]float64)
-	for _, n := range nodes {
-		before[n] = changes(n)
-	}
-	handOver(t, nodes[0], "")
-	for _, n := range nodes {
-		require.Eventually(t, func() bool { return changes(n) > before[n] }, time.Minute, 10*time.Millisecond)
-	}
-	require.Equal(t, 3, int(metric(t, nodes[0], "oncelog_cluster_voters", "")))
-	require.Zero(t, metric(t, nodes[0], "oncelog_cluster_digest_mismatches_total", ""))
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		changes := func(n *Node) float64 { return metric(t, n, "oncelog_raft_leader_changes_total", "") }
+		before := make(map[*Node]float64)
+		for _, n := range nodes {
+			before[n.Node] = changes(n.Node)
+		}
+		handOver(t, nodes[0].Node, "")
+		for _, n := range nodes {
+			require.Eventually(t, func() bool { return changes(n.Node) > before[n.Node] }, time.Minute, 10*time.Millisecond)
+		}
+		require.Equal(t, 3, int(metric(t, nodes[0].Node, "oncelog_cluster_voters", "")))
+		require.Zero(t, metric(t, nodes[0].Node, "oncelog_cluster_digest_mismatches_total", ""))
+	})
 }

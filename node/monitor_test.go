@@ -36,7 +36,7 @@ func watchCluster(t *testing.T, n *Node, enough func(*frame) bool) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Addr()+"/cluster", http.NoBody)
 	require.NoError(t, err)
 	req.Header.Set("Accept", "text/event-stream")
-	res, err := http.DefaultClient.Do(req)
+	res, err := httpClientOf(n).Do(req)
 	require.NoError(t, err)
 	defer func() { _ = res.Body.Close() }()
 	lines := bufio.NewScanner(res.Body)
@@ -59,67 +59,62 @@ func watchCluster(t *testing.T, n *Node, enough func(*frame) bool) {
 // waited.
 func TestTheDeathOfALeaderIsShownOnEveryNode(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts three nodes")
-	}
-	nodes := startPatient(t)
-	_, err := nodes[0].publish(t.Context(), bulky(0, 100))
-	require.NoError(t, err)
-	leader, others := leaderOf(t, nodes)
-	for _, n := range others {
-		watchCluster(t, n.Node, func(f *frame) bool {
-			return f.AgreedIndex > 0 && strings.Contains(f.Cluster.Health.Text, "3 of 3 nodes, "+leader.c.Name+" leads, the cluster survives 1 failure.")
-		})
-	}
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		_, err := nodes[0].publish(t.Context(), bulky(0, 100))
+		require.NoError(t, err)
+		leader, others := leaderOf(t, nodes)
+		for _, n := range others {
+			watchCluster(t, n.Node, func(f *frame) bool {
+				return f.AgreedIndex > 0 && strings.Contains(f.Cluster.Health.Text, "3 of 3 nodes, "+leader.c.Name+" leads, the cluster survives 1 failure.")
+			})
+		}
 
-	// There is always a publication that waits for the next leader.
-	ctx, stop := context.WithCancel(t.Context())
-	const publishers = 4
-	published, begun := make(chan error, publishers), make(chan bool, publishers)
-	for p := range publishers {
-		go func() {
-			for i := 0; ; i++ {
-				if _, err := others[0].publish(context.WithoutCancel(ctx), []oncelog.Event{someEvent(fmt.Sprint("load", p, "-", i))}); err != nil || ctx.Err() != nil {
-					published <- err
-					return
+		// There is always a publication that waits for the next leader.
+		ctx, stop := context.WithCancel(t.Context())
+		const publishers = 4
+		published, begun := make(chan error, publishers), make(chan bool, publishers)
+		for p := range publishers {
+			go func() {
+				for i := 0; ; i++ {
+					time.Sleep(time.Millisecond)
+					if _, err := others[0].publish(context.WithoutCancel(ctx), []oncelog.Event{someEvent(fmt.Sprint("load", p, "-", i))}); err != nil || ctx.Err() != nil {
+						published <- err
+						return
+					}
+					if i == 0 {
+						begun <- true
+					}
 				}
-				if i == 0 {
-					begun <- true
+			}()
+		}
+		for range publishers {
+			<-begun
+		}
+		require.NoError(t, leader.peerListener.Close())
+		for _, n := range others {
+			watchCluster(t, n.Node, func(f *frame) bool {
+				for _, c := range f.Changes {
+					require.Equal(t, "leads", c.What)
+					require.Equal(t, leader.c.Name, c.From)
+					require.Contains(t, []string{others[0].c.Name, others[1].c.Name}, c.To)
+					require.Equal(t, "ended", c.Why)
+					require.Positive(t, c.Gap)
 				}
-			}
-		}()
-	}
-	for range publishers {
-		<-begun
-	}
-	require.NoError(t, leader.peerListener.Close())
-	for _, n := range others {
-		watchCluster(t, n.Node, func(f *frame) bool {
-			told := false
-			for _, c := range f.Changes {
-				if c.What == "away" {
-					continue // on a slow machine, the old leader's silence is reported first
-				}
-				told = true
-				require.Equal(t, "leads", c.What)
-				require.Equal(t, leader.c.Name, c.From)
-				require.Contains(t, []string{others[0].c.Name, others[1].c.Name}, c.To)
-				require.Equal(t, "ended", c.Why)
-				require.Positive(t, c.Gap)
-			}
-			return told
-		})
-	}
-	stop()
-	for range publishers {
-		require.NoError(t, <-published)
-	}
-	view, err := others[1].Cluster(t.Context())
-	require.NoError(t, err)
-	require.Contains(t, view.Health.Text, "2 of 3 nodes, "+view.Leader+" leads, one more failure stops writes.")
-	require.Contains(t, view.Health.Advice, leader.c.Name+" last responded at ")
-	for _, m := range view.Nodes {
-		require.NotZero(t, m.AppliedIndex, "also of the node that is silent")
-		require.NotZero(t, m.DiskFree)
-	}
+				return len(f.Changes) > 0
+			})
+		}
+		stop()
+		for range publishers {
+			require.NoError(t, <-published)
+		}
+		view, err := others[1].Cluster(t.Context())
+		require.NoError(t, err)
+		require.Contains(t, view.Health.Text, "2 of 3 nodes, "+view.Leader+" leads, one more failure stops writes.")
+		require.Contains(t, view.Health.Advice, leader.c.Name+" last responded at ")
+		for _, m := range view.Nodes {
+			require.NotZero(t, m.AppliedIndex, "also of the node that is silent")
+			require.NotZero(t, m.DiskFree)
+		}
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -19,7 +18,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/ingest"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -35,90 +33,6 @@ func TestMain(m *testing.M) {
 }
 
 func bytesOf(c byte, n int) []byte { return bytes.Repeat([]byte{c}, n) }
-
-// testTiming is for tests that may see an election. With shorter timeouts, a busy machine would
-// have one election after another.
-var testTiming = Timing{Heartbeat: time.Second, Election: 1500 * time.Millisecond, Lease: time.Second}
-
-// aloneTiming lets a single node become leader quickly. It has no peers whose responses could be
-// late. testNode uses it for nodes with the name alone.
-var aloneTiming = Timing{Heartbeat: 250 * time.Millisecond, Election: 375 * time.Millisecond, Lease: 200 * time.Millisecond}
-
-// testNode returns the configuration of a node on free ports. Every test that starts nodes calls it
-// first, so it skips these tests under go test -short.
-func testNode(t testing.TB, name string, join ...string) Config {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("starts whole nodes, which -short leaves out")
-	}
-	timing := testTiming
-	if name == "alone" {
-		timing = aloneTiming
-	}
-	addr := testenv.OwnAddr()
-	return Config{
-		Name: name, DataDir: filepath.Join(t.TempDir(), name),
-		HTTPAddr: addr, RaftAddr: addr, GossipAddr: addr,
-		Join: join, Timing: timing, RequestTimeout: time.Minute, // a busy machine may need more than the default
-		CacheBytes: 1 << 20, FilterBytes: 1 << 20, // many nodes run at the same time
-		Logger: testlog.New(t), stableTime: time.Second,
-		DisableSlowHandover: true, // most tests hold on to their leader
-	}
-}
-
-// start runs a node until the test ends. The test fails if Run returns an error.
-func start(t *testing.T, c Config) *Node {
-	t.Helper()
-	// No log has a reason to call a lone node with a new directory and a new address.
-	_, missing := os.Stat(c.DataDir)
-	c.startsEarly = c.Name == "alone" && missing != nil && len(c.Join) == 0 && strings.HasSuffix(c.RaftAddr, ":0")
-	n, err := New(c)
-	require.NoError(t, err)
-	run(t, n)
-	return n
-}
-
-// run runs a node. See start.
-func run(t *testing.T, n *Node) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		require.NoError(t, <-ended)
-	})
-}
-
-// startThree starts three nodes that form one cluster.
-func startThree(t *testing.T) []*Node {
-	t.Helper()
-	var nodes []*Node
-	for i := range 3 {
-		var join []string
-		if i > 0 {
-			join = []string{nodes[0].GossipAddr()}
-		}
-		c := testNode(t, fmt.Sprintf("n%d", i+1), join...)
-		c.BootstrapExpect = 3
-		nodes = append(nodes, start(t, c))
-	}
-	awaitReady(t, nodes...)
-	return nodes
-}
-
-func awaitReady(t *testing.T, nodes ...*Node) {
-	t.Helper()
-	for _, n := range nodes {
-		var reason error
-		ready := func() bool { reason = n.Ready(t.Context()); return reason == nil }
-		for begin := time.Now(); !ready(); time.Sleep(20 * time.Millisecond) {
-			require.Less(t, time.Since(begin), time.Minute, "node %s is not ready: %v; it has failed: %v", n.config.Name, reason, n.failed())
-		}
-		// The first leader writes this entry on its own, which must not surprise a test that counts entries.
-		require.Eventually(t, func() bool { return len(n.group.FSM.Kinds()) > 0 }, time.Minute, time.Millisecond)
-	}
-}
 
 func someEvent(id string) oncelog.Event {
 	return oncelog.Event{Topic: "order", EventID: id, Source: "test", Timestamp: time.Unix(1, 0), Payload: []byte(`{ "value": 100 }`)}
@@ -195,7 +109,7 @@ func TestOneNodeComesBackWithEverything(t *testing.T) {
 
 func TestThreeNodesTakeOneEventOnce(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
+	nodes := startCluster(t)
 	var asking sync.WaitGroup
 	got := make([]oncelog.Receipt, 30)
 	for i := range got {
@@ -225,7 +139,7 @@ func TestThreeNodesTakeOneEventOnce(t *testing.T) {
 
 func TestAReadOnAnyNodeSeesWhatWasAcknowledgedBefore(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
+	nodes := startCluster(t)
 	for i := range 60 {
 		_, err := nodes[i%3].Publish(t.Context(), someEvent(fmt.Sprint(i)))
 		require.NoError(t, err)
@@ -237,38 +151,42 @@ func TestAReadOnAnyNodeSeesWhatWasAcknowledgedBefore(t *testing.T) {
 
 func TestLeadershipIsHandedOver(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	for _, to := range []string{"n2", "n3", "n1"} {
-		require.Equal(t, to, handOver(t, nodes[0].Node, to))
-		_, err := nodes[1].Publish(t.Context(), someEvent(to))
-		require.NoError(t, err)
-	}
-	_, err := nodes[0].TransferLeadership(t.Context(), "n9")
-	require.ErrorIs(t, err, oncelog.ErrNotFound)
-	awaitReady(t, nodes[2].Node) // wait until the last node also knows the new leader
-	c := awaitVoters(t, nodes[2].Node, 3)
-	require.Len(t, c.Nodes, 3)
-	require.Equal(t, "n1", c.Leader)
-	for _, m := range c.Nodes {
-		require.Equal(t, oncelog.Alive, m.Status)
-		require.Equal(t, m.Name == "n1", m.Role == oncelog.Leader)
-		require.NotZero(t, m.AppliedIndex)
-	}
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		for _, to := range []string{"n2", "n3", "n1"} {
+			require.Equal(t, to, handOver(t, nodes[0].Node, to))
+			_, err := nodes[1].Publish(t.Context(), someEvent(to))
+			require.NoError(t, err)
+		}
+		_, err := nodes[0].TransferLeadership(t.Context(), "n9")
+		require.ErrorIs(t, err, oncelog.ErrNotFound)
+		awaitReady(t, nodes[2].Node) // wait until the last node also knows the new leader
+		c := awaitStatus(t, nodes[2].Node, hasVoters(3))
+		require.Len(t, c.Nodes, 3)
+		require.Equal(t, "n1", c.Leader)
+		for _, m := range c.Nodes {
+			require.Equal(t, oncelog.Alive, m.Status)
+			require.Equal(t, m.Name == "n1", m.Role == oncelog.Leader)
+			require.NotZero(t, m.AppliedIndex)
+		}
+	})
 }
 
 // A leader that can't hand leadership to a dead node keeps accepting events, and hands leadership
 // to a running node.
 func TestLeadershipThatIsNotTaken(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	leader, others := leaderOf(t, nodes)
-	dead, alive := others[0], others[1]
-	require.NoError(t, dead.Close())
-	err := leader.cluster.TransferTo(t.Context(), dead.dir.Identity().NodeID)
-	require.ErrorIs(t, err, oncelog.ErrUnavailable)
-	_, err = leader.commit(raftfsm.EncodeOpen(leader.dir.Identity().ClusterID))
-	require.NoError(t, err, "Raft refuses nothing")
-	require.Equal(t, alive.c.Name, handOver(t, leader.Node, ""))
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		leader, others := leaderOf(t, nodes)
+		dead, alive := others[0], others[1]
+		require.NoError(t, dead.Close())
+		err := leader.cluster.TransferTo(t.Context(), dead.dir.Identity().NodeID)
+		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		_, err = leader.commit(raftfsm.EncodeOpen(leader.dir.Identity().ClusterID))
+		require.NoError(t, err, "Raft refuses nothing")
+		require.Equal(t, alive.c.Name, handOver(t, leader.Node, ""))
+	})
 }
 
 func TestANameThatIsTakenStopsTheNewcomer(t *testing.T) {
@@ -282,17 +200,19 @@ func TestANameThatIsTakenStopsTheNewcomer(t *testing.T) {
 
 func TestACloneOfARunningNodeIsRefused(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
-	original := nodes[1]
-	awaitRecorded(t, original.Node)
-	clone := testNode(t, "n2", nodes[0].GossipAddr())
-	copyWhileOpen(t, clone.DataDir, original.c.DataDir)
-	clone.BootstrapExpect = 3
-	err := startError(t, clone)
-	require.ErrorIs(t, err, ErrCloned)
-	require.ErrorContains(t, err, original.ID())
-	_, err = original.Publish(t.Context(), someEvent("a"))
-	require.NoError(t, err, "the original goes on")
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t)
+		original := nodes[1]
+		awaitRecorded(t, original.Node)
+		clone := testNode(t, "n2", nodes[0].GossipAddr())
+		copyWhileOpen(t, clone.DataDir, original.c.DataDir)
+		clone.BootstrapExpect = 3
+		_, err := New(clone)
+		require.ErrorIs(t, err, ErrCloned)
+		require.ErrorContains(t, err, original.ID())
+		_, err = original.Publish(t.Context(), someEvent("a"))
+		require.NoError(t, err, "the original goes on")
+	})
 }
 
 func TestADirectoryThatHasLostAPartIsRefused(t *testing.T) {
@@ -342,8 +262,10 @@ func TestALogThatIsNotTheNodesOwnIsRefused(t *testing.T) {
 
 func TestANodeRestartsAtOtherAddresses(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	c := nodes[2].config
+	nodes := startCluster(t)
+	c := nodes[2].c
+	addr := testenv.OwnAddr()
+	c.HTTPAddr, c.RaftAddr, c.GossipAddr = addr, addr, addr
 	require.NoError(t, nodes[2].Close())
 	c.Join = []string{nodes[0].GossipAddr(), nodes[1].GossipAddr()}
 	moved := start(t, c) // port 0: free ones
@@ -373,19 +295,21 @@ func TestANewNodeJoinsAClusterAndGetsAVote(t *testing.T) {
 
 func TestWithoutAQuorumTheOutcomeIsTold(t *testing.T) {
 	t.Parallel()
-	c := testNode(t, "n1")
-	c.BootstrapExpect = 3
-	n := start(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	_, err := n.Publish(ctx, someEvent("a"))
-	require.ErrorIs(t, err, oncelog.ErrNotApplied)
-	_, err = n.Stats(ctx, oncelog.Linearizable)
-	require.ErrorIs(t, err, oncelog.ErrUnavailable)
-	stats, err := n.Stats(ctx, oncelog.Stale)
-	require.NoError(t, err)
-	require.Zero(t, stats.Received)
-	require.ErrorContains(t, n.Ready(t.Context()), "not in a cluster yet")
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "n1")
+		c.BootstrapExpect = 3
+		n := start(t, c)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		_, err := n.Publish(ctx, someEvent("a"))
+		require.ErrorIs(t, err, oncelog.ErrNotApplied)
+		_, err = n.Stats(ctx, oncelog.Linearizable)
+		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		stats, err := n.Stats(ctx, oncelog.Stale)
+		require.NoError(t, err)
+		require.Zero(t, stats.Received)
+		require.ErrorContains(t, n.Ready(t.Context()), "not in a cluster yet")
+	})
 }
 
 // heldLeader responds once the channel is closed.

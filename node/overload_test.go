@@ -18,8 +18,7 @@ import (
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
-// pacedDisk writes a limited number of bytes per second. This makes the disk the bottleneck, no
-// matter what else the machine is doing.
+// pacedDisk writes a limited number of bytes per second.
 type pacedDisk struct {
 	raftlog.Store
 	pace int
@@ -74,8 +73,6 @@ func (p *publishers) publish(t *testing.T, number int) {
 			assert.Positive(t, full.RetryAfter)
 			p.refused.Add(1)
 			time.Sleep(full.RetryAfter)
-		case errors.Is(err, oncelog.ErrNotApplied), errors.Is(err, oncelog.ErrOutcomeUnknown):
-			// The time was up because the machine is busy.
 		default:
 			assert.NoError(t, err)
 			return
@@ -86,23 +83,23 @@ func (p *publishers) publish(t *testing.T, number int) {
 var largePayload = fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', 32<<10))
 
 // Three nodes get more than ten times the requests that keep their disks busy. They reject some of
-// them, and tell the clients when to retry. In the end, each event is stored once. The tests of
-// package ingest use a virtual clock to check that overload doesn't slow a node down, because here
-// that would depend on what else the machine is doing.
+// them, and tell the clients when to retry. In the end, each event is stored once.
 func TestTenTimesWhatIsPossible(t *testing.T) {
-	nodes := startCluster(t, func(c *Config) {
-		c.Timing = Timing{Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 2 * time.Second}
-		c.disk = func(s raftlog.Store) raftlog.Store { return pacedDisk{s, 8 << 20} }
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, func(c *Config) {
+			c.disk = func(s raftlog.Store) raftlog.Store { return pacedDisk{s, 8 << 20} }
+		})
+		p := &publishers{nodes: nodes}
+		const requests = 200
+		var publishing sync.WaitGroup
+		for number := range requests {
+			publishing.Go(func() { p.publish(t, number) })
+		}
+		publishing.Wait()
+		require.Positive(t, p.refused.Load(), "requests are refused")
+		slices.Sort(p.ids)
+		require.Len(t, slices.Compact(p.ids), requests*4, "each event has an id of its own")
+		require.Equal(t, uint64(requests*4), awaitSameState(t, nodes).Unique)
 	})
-	p := &publishers{nodes: nodes}
-	const requests = 200
-	var publishing sync.WaitGroup
-	for number := range requests {
-		publishing.Go(func() { p.publish(t, number) })
-	}
-	publishing.Wait()
-	require.Positive(t, p.refused.Load(), "requests are refused")
-	slices.Sort(p.ids)
-	require.Len(t, slices.Compact(p.ids), requests*4, "each event has an id of its own")
-	require.Equal(t, uint64(requests*4), awaitSameState(t, nodes).Unique)
 }

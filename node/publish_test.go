@@ -90,42 +90,46 @@ func TestAStopStoresWhatWasPromised(t *testing.T) {
 	}
 	t.Run("alone", func(t *testing.T) {
 		t.Parallel()
-		c := testNode(t, "alone")
-		c.RequestTimeout = time.Minute // so that a slow disk rejects nothing
-		n, err := New(c)
-		require.NoError(t, err)
-		awaitReady(t, n)
-		promise(t, n)
-		requireStored(t, start(t, c), 1)
+		inBubble(t, func(t *testing.T) {
+			c := testNode(t, "alone")
+			n, err := New(c)
+			require.NoError(t, err)
+			awaitReady(t, n)
+			promise(t, n)
+			requireStored(t, start(t, c), 1)
+		})
 	})
 	t.Run("one after the other", func(t *testing.T) {
 		t.Parallel()
-		nodes := startCluster(t, func(c *Config) { c.Timing, c.RequestTimeout = patientTiming, time.Minute })
-		leader, others := leaderOf(t, nodes)
-		for i, n := range []*restartable{leader, others[0], others[1]} {
-			promise(t, n.Node)
-			n.restart()
-			requireStored(t, n.Node, uint64(i+1))
-		}
+		inBubble(t, func(t *testing.T) {
+			nodes := startCluster(t)
+			leader, others := leaderOf(t, nodes)
+			for i, n := range []*restartable{leader, others[0], others[1]} {
+				promise(t, n.Node)
+				n.restart()
+				requireStored(t, n.Node, uint64(i+1))
+			}
+		})
 	})
 }
 
 // Without a majority, a node still stops, and its output reports the lost events.
 func TestAStopWithoutAMajoritySaysWhatIsLost(t *testing.T) {
 	t.Parallel()
-	var log testlog.Buffer
-	nodes := startCluster(t, func(c *Config) {
-		c.Timing = patientTiming
-		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	inBubble(t, func(t *testing.T) {
+		var log testlog.Buffer
+		nodes := startCluster(t, func(c *Config) {
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		})
+		leader, others := leaderOf(t, nodes)
+		for _, n := range others {
+			require.NoError(t, n.Close())
+		}
+		require.NoError(t, leader.enqueue(largeEvents("lost", 100)))
+		require.NoError(t, leader.Close())
+		require.Contains(t, log.String(), "answered with 202")
+		require.Contains(t, log.String(), "events=100")
 	})
-	leader, others := leaderOf(t, nodes)
-	for _, n := range others {
-		require.NoError(t, n.Close())
-	}
-	require.NoError(t, leader.enqueue(largeEvents("lost", 100)))
-	require.NoError(t, leader.Close())
-	require.Contains(t, log.String(), "answered with 202")
-	require.Contains(t, log.String(), "events=100")
 }
 
 func TestAPartlyStoredRequestDoesNotSayNotApplied(t *testing.T) {

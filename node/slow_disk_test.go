@@ -3,48 +3,13 @@ package node
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/raftlog"
 )
-
-// slowDisk delays each write while it is slow.
-type slowDisk struct {
-	raftlog.Store
-	each   *atomic.Int64
-	writes *atomic.Int64
-}
-
-func (d slowDisk) StoreLogs(logs []*raft.Log) error {
-	if each := d.each.Load(); each > 0 {
-		d.writes.Add(1)
-		time.Sleep(time.Duration(each))
-	}
-	return d.Store.StoreLogs(logs)
-}
-
-// slowCluster starts nodes with a slowDisk each. The map contains the disks by node name.
-func slowCluster(t *testing.T, change func(*Config)) ([]*restartable, map[string]slowDisk) {
-	t.Helper()
-	disks := map[string]slowDisk{}
-	nodes := startCluster(t, func(c *Config) {
-		d := slowDisk{each: new(atomic.Int64), writes: new(atomic.Int64)}
-		disks[c.Name] = d
-		c.disk = func(s raftlog.Store) raftlog.Store {
-			d.Store = s
-			return d
-		}
-		c.Timing = patientTiming
-		change(c)
-	})
-	return nodes, disks
-}
 
 // Without the handover, a slow disk that doesn't hang only costs time: no client sees an error, no node
 // stops, and there is no election. A slow follower doesn't delay the other nodes, and catches up when its
@@ -54,32 +19,34 @@ func TestASlowDiskIsOnlySlow(t *testing.T) {
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()
-			nodes, disks := slowCluster(t, func(c *Config) { c.DisableSlowHandover = true })
-			leader, others := leaderOf(t, nodes)
-			slow := leader
-			if who == "follower" {
-				slow = others[0]
-			}
-			term := leader.group.CurrentTerm()
-			loads := []*load{startLoad(t, leader.Node, "a-"), startLoad(t, others[0].Node, "b-"), startLoad(t, others[1].Node, "c-")}
-			disk := disks[slow.c.Name]
-			disk.each.Store(int64(200 * time.Millisecond))
-			require.Eventually(t, func() bool { return disk.writes.Load() > 10 }, time.Minute, time.Millisecond, "the disk is slow")
-			for _, l := range loads {
-				l.await(t, 10)
-			}
-			disk.each.Store(0)
-			var acked int64
-			for _, l := range loads {
-				l.end()
-				require.Empty(t, l.errs, "clients see latency, not errors")
-				acked += l.acked.Load()
-			}
-			require.GreaterOrEqual(t, awaitSameState(t, nodes).Unique, uint64(acked))
-			require.Equal(t, term, leader.group.CurrentTerm(), "nobody else had to lead")
-			for _, n := range nodes {
-				require.NoError(t, n.Node.failed())
-			}
+			inBubble(t, func(t *testing.T) {
+				nodes := startCluster(t)
+				leader, others := leaderOf(t, nodes)
+				slow := leader
+				if who == "follower" {
+					slow = others[0]
+				}
+				term := leader.group.CurrentTerm()
+				loads := []*load{startLoad(t, leader.Node, "a-"), startLoad(t, others[0].Node, "b-"), startLoad(t, others[1].Node, "c-")}
+				disk := slow.faults
+				disk.delay.Store(int64(200 * time.Millisecond))
+				time.Sleep(3 * time.Second)
+				for _, l := range loads {
+					l.await(t, 10)
+				}
+				disk.delay.Store(0)
+				var acked int64
+				for _, l := range loads {
+					l.end()
+					require.Empty(t, l.errs, "clients see latency, not errors")
+					acked += l.acked.Load()
+				}
+				require.GreaterOrEqual(t, awaitSameState(t, nodes).Unique, uint64(acked))
+				require.Equal(t, term, leader.group.CurrentTerm(), "nobody else had to lead")
+				for _, n := range nodes {
+					require.NoError(t, n.Node.failed())
+				}
+			})
 		})
 	}
 }
@@ -88,44 +55,40 @@ func TestASlowDiskIsOnlySlow(t *testing.T) {
 // stores exactly the events that it has accepted.
 func TestASlowDiskFillsNoMemory(t *testing.T) {
 	t.Parallel()
-	disks := map[string]heldDisk{}
-	nodes := startCluster(t, func(c *Config) {
-		c.Timing, c.QueueBytes, c.RequestTimeout = patientTiming, minQueueBytes, 10*time.Minute
-		disks[c.Name] = newHeldDisk()
-		c.disk = disks[c.Name].over
-	})
-	leader, _ := leaderOf(t, nodes)
-	payload := fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', oncelog.MaxPayloadBytes-100))
-	// The disk waits for the first rejection. With a fixed delay, it could keep up with slow publishers.
-	disk := disks[leader.c.Name]
-	disk.held.Lock()
-	release := sync.OnceFunc(disk.held.Unlock)
-	const requests, size = 14, 3 << 20
-	errs := make([]error, requests)
-	var publishing sync.WaitGroup
-	for i := range requests {
-		publishing.Go(func() {
-			e := someEvent(fmt.Sprintf("great-%d", i))
-			e.Payload = payload
-			es := []oncelog.Event{e, e, e}
-			es[1].EventID += "-b"
-			es[2].EventID += "-c"
-			_, errs[i] = leader.publish(t.Context(), es)
-			release()
-		})
-	}
-	publishing.Wait()
-	stored := uint64(0)
-	for _, err := range errs {
-		if err == nil {
-			stored += 3
-			continue
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, func(c *Config) { c.QueueBytes, c.RequestTimeout = minQueueBytes, 10*time.Minute })
+		leader, _ := leaderOf(t, nodes)
+		payload := fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', oncelog.MaxPayloadBytes-100))
+		// The disk waits for the first rejection. With a fixed delay, it could keep up with slow publishers.
+		disk := leader.faults
+		disk.shut()
+		const requests, size = 14, 3 << 20
+		errs := make([]error, requests)
+		var publishing sync.WaitGroup
+		for i := range requests {
+			publishing.Go(func() {
+				e := someEvent(fmt.Sprintf("great-%d", i))
+				e.Payload = payload
+				es := []oncelog.Event{e, e, e}
+				es[1].EventID += "-b"
+				es[2].EventID += "-c"
+				_, errs[i] = leader.publish(t.Context(), es)
+				disk.open()
+			})
 		}
-		require.ErrorIs(t, err, oncelog.ErrQueueFull)
-	}
-	require.Positive(t, stored)
-	require.Less(t, stored, uint64(3*requests), "%d requests of %d bytes do not fit", requests, size)
-	require.Equal(t, stored, awaitSameState(t, nodes).Unique)
-	_, err := leader.publish(t.Context(), []oncelog.Event{someEvent("later")})
-	require.NoError(t, err)
+		publishing.Wait()
+		stored := uint64(0)
+		for _, err := range errs {
+			if err == nil {
+				stored += 3
+				continue
+			}
+			require.ErrorIs(t, err, oncelog.ErrQueueFull)
+		}
+		require.Positive(t, stored)
+		require.Less(t, stored, uint64(3*requests), "%d requests of %d bytes do not fit", requests, size)
+		require.Equal(t, stored, awaitSameState(t, nodes).Unique)
+		_, err := leader.publish(t.Context(), []oncelog.Event{someEvent("later")})
+		require.NoError(t, err)
+	})
 }

@@ -18,7 +18,7 @@ import (
 // the leader, using the id of a node that is down.
 func TestASnapshotThatEndsWithinTheLogLosesNothing(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
+	nodes := startCluster(t)
 	leader, others := leaderOf(t, nodes)
 	follower := others[0]
 	for i := range 5 {

@@ -220,26 +220,25 @@ func (b bookkeeper) requireReconciled(s oncelog.Statement, row oncelog.Statement
 
 func TestALeaderWhoseClockIsBehindReopensNoMonth(t *testing.T) {
 	t.Parallel()
-	clocks := make(map[string]*setClock)
-	nodes := startCluster(t, func(c *Config) {
-		clocks[c.Name] = clockAt(endOfMarch.Add(-time.Minute))
-		c.Clock = clocks[c.Name].now
-	})
-	ahead, behind := bookkeeper{t, nodes[0].Node}, bookkeeper{t, nodes[1].Node}
-	ahead.create("wallet", nil)
-	ahead.book(usageEvent("march", "acme", 1, ""))
-	clocks["n1"].set(endOfMarch)
-	// On a busy machine, an election can take the leadership away again.
-	for attempt := 0; !ahead.statement("wallet", "2026-03").Closed; attempt++ {
-		require.Less(t, attempt, 10)
+	inBubble(t, func(t *testing.T) {
+		clocks := make(map[string]*setClock)
+		nodes := startCluster(t, func(c *Config) {
+			clocks[c.Name] = clockAt(endOfMarch.Add(-time.Minute))
+			c.Clock = clocks[c.Name].now
+		})
+		ahead, behind := bookkeeper{t, nodes[0].Node}, bookkeeper{t, nodes[1].Node}
+		ahead.create("wallet", nil)
+		ahead.book(usageEvent("march", "acme", 1, ""))
+		clocks["n1"].set(endOfMarch)
 		handOver(t, ahead.Node, "n1")
-	}
-	closed := ahead.statement("wallet", "2026-03")
-	handOver(t, ahead.Node, "n2")
-	behind.book(usageEvent("april", "acme", 2, ""))
-	require.Equal(t, closed, behind.statement("wallet", "2026-03"))
-	april := behind.statement("wallet", "")
-	require.Equal(t, "2026-04 2", april.Month+" "+april.Rows[0].Used)
+		closed := ahead.statement("wallet", "2026-03")
+		require.True(t, closed.Closed)
+		handOver(t, ahead.Node, "n2")
+		behind.book(usageEvent("april", "acme", 2, ""))
+		require.Equal(t, closed, behind.statement("wallet", "2026-03"))
+		april := behind.statement("wallet", "")
+		require.Equal(t, "2026-04 2", april.Month+" "+april.Rows[0].Used)
+	})
 }
 
 func TestMonthsOutliveTheirEventsAndTheirCluster(t *testing.T) {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,66 +17,63 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// stuckTables blocks all writes to tables while it is stuck.
-type stuckTables struct {
-	stuck atomic.Bool
-	hold  chan struct{}
-}
-
-// String and MaybeError implement errorfs.Injector.
-func (*stuckTables) String() string { return "stuck tables" }
-
-func (d *stuckTables) MaybeError(op errorfs.Op) error {
-	if d.stuck.Load() && strings.HasSuffix(op.Path, ".sst") && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-		<-d.hold
-	}
-	return nil
+// tablesBehind returns a file system whose writes to tables wait at a barrier.
+func tablesBehind(b *barrier) vfs.FS {
+	return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if isTable(op) && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+			b.pass()
+		}
+		return nil
+	}))
 }
 
 // The leader's store hangs, but its log doesn't, because it may be on another disk. The leader
 // can't apply anything and must stop.
 func TestAStoreThatHangsStopsItsNode(t *testing.T) {
 	t.Parallel()
-	disk := &stuckTables{hold: make(chan struct{})}
-	nodes := startCluster(t, func(c *Config) {
-		c.Timing = patientTiming
-		if c.Name == "n1" {
-			c.MemTableBytes = 1 << 20
-			c.store = func(o *store.Options) { o.FS = errorfs.Wrap(vfs.Default, disk) }
+	inBubble(t, func(t *testing.T) {
+		disk := new(barrier)
+		nodes := startCluster(t, func(c *Config) {
+			if c.Name == "n1" {
+				c.MemTableBytes = 1 << 20
+				c.store = func(o *store.Options) { o.FS = tablesBehind(disk) }
+			}
+		})
+		handOver(t, nodes[1].Node, "n1")
+		ended := make(chan error, 1)
+		go func() { ended <- nodes[0].Run(context.Background()) }()
+		load := startLoad(t, nodes[1].Node, "through a follower-")
+		defer load.end()
+		defer disk.open()
+		disk.shut()
+		for i := range 10 { // more than the memtables hold
+			require.NoError(t, nodes[1].enqueue(largeEvents(fmt.Sprint(i), 1000)))
 		}
+		err := <-ended // the disk still hangs at this point
+		nodes[0].failed = true
+		require.ErrorContains(t, err, "the disk hangs")
+		require.ErrorContains(t, err, nodes[0].group.StorePath)
+		load.await(t, 50)
 	})
-	handOver(t, nodes[1].Node, "n1")
-	ended := make(chan error, 1)
-	go func() { ended <- nodes[0].Run(context.Background()) }()
-	load := startLoad(t, nodes[1].Node, "through a follower-")
-	defer load.end()
-	defer close(disk.hold)
-	disk.stuck.Store(true)
-	err := <-ended // the disk still hangs at this point
-	nodes[0].failed = true
-	require.ErrorContains(t, err, "the disk hangs")
-	require.ErrorContains(t, err, nodes[0].group.StorePath)
-	load.await(t, 50)
 }
 
 // The store waits for its disk for a while. The node still reports its status and reaches the other
 // nodes.
 func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 	t.Parallel()
-	disk := &stuckTables{hold: make(chan struct{})}
+	disk := new(barrier)
 	c := testNode(t, "alone")
 	c.MemTableBytes, c.RequestTimeout = 1<<20, 10*time.Minute // so that a slow node accepts all events, too
 	var stalled atomic.Bool
 	c.store = func(o *store.Options) {
-		o.FS = errorfs.Wrap(vfs.Default, disk)
+		o.FS = tablesBehind(disk)
 		report := o.OnStall
 		o.OnStall = func(waiting bool) { report(waiting); stalled.Store(waiting) }
 	}
 	n := start(t, c)
 	awaitReady(t, n)
-	disk.stuck.Store(true)
-	release := sync.OnceFunc(func() { disk.stuck.Store(false); close(disk.hold) })
-	t.Cleanup(release)
+	disk.shut()
+	defer disk.open()
 	for i := range 15 {
 		require.NoError(t, n.enqueue(largeEvents(fmt.Sprint(i), 1000)))
 	}
@@ -102,7 +98,6 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 		case what := <-asked:
 			answered = append(answered, what)
 		case <-time.After(time.Minute):
-			release()
 			require.Len(t, answered, 4, "the others wait for the disk")
 		}
 	}
@@ -113,15 +108,17 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 // stopped for that would stop at each start, too.
 func TestABusyNodeIsNotTakenForAHungDisk(t *testing.T) {
 	t.Parallel()
-	c := testNode(t, "alone")
-	c.RequestTimeout = time.Minute
-	n, log := startMetered(t, c)
-	done := make(chan struct{})
-	work := sync.OnceFunc(func() { time.Sleep(raftlog.StallLimit + time.Second); close(done) })
-	n.group.FSM.OnConsumers(func([]string) { work() }) // it's called while an entry is applied
-	_, err := log.Consumer(t.Context(), "slow", oncelog.ConsumerSettings{Topics: []string{"usage"}})
-	require.NoError(t, err)
-	<-done
-	_, err = n.Publish(t.Context(), someEvent("a"))
-	require.NoError(t, err)
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "alone")
+		c.RequestTimeout = time.Minute
+		n, log := startMetered(t, c)
+		done := make(chan struct{})
+		work := sync.OnceFunc(func() { time.Sleep(raftlog.StallLimit + time.Second); close(done) })
+		n.group.FSM.OnConsumers(func([]string) { work() }) // it's called while an entry is applied
+		_, err := log.Consumer(t.Context(), "slow", oncelog.ConsumerSettings{Topics: []string{"usage"}})
+		require.NoError(t, err)
+		<-done
+		_, err = n.Publish(t.Context(), someEvent("a"))
+		require.NoError(t, err)
+	})
 }

@@ -27,7 +27,7 @@ func post(t *testing.T, n *Node, path, body string, header ...string) (int, stri
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := httpClientOf(n).Do(req)
 	require.NoError(t, err)
 	text, err := io.ReadAll(res.Body)
 	require.NoError(t, err)

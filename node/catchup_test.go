@@ -16,7 +16,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// absence is a cluster with a store of about 6 MiB and very short logs, one of whose nodes is away.
+// absence is a cluster with very short logs, one of whose nodes is away.
 type absence struct {
 	t       *testing.T
 	all     []*restartable
@@ -24,7 +24,10 @@ type absence struct {
 	away    *restartable
 }
 
-func startAbsence(t *testing.T, change func(*Config)) *absence {
+// largeStore is a store, in MiB, whose copy would cost more than the entries that these tests let a node miss.
+const largeStore = 6
+
+func startAbsence(t *testing.T, storeMiB int, change func(*Config)) *absence {
 	t.Helper()
 	nodes := startCluster(t, func(c *Config) {
 		c.SnapshotBytes, c.TrailingBytes = 128<<10, 1
@@ -32,7 +35,7 @@ func startAbsence(t *testing.T, change func(*Config)) *absence {
 	})
 	a := &absence{t: t, all: nodes, present: nodes[:2], away: nodes[2]}
 	// A node that fell behind now could get a copy, for which the leader would keep all entries for a minute.
-	for range 6 * eventsPerMiB {
+	for range storeMiB * eventsPerMiB {
 		a.publishOne()
 		awaitSameState(t, nodes)
 	}
@@ -104,7 +107,7 @@ func (a *absence) end() (copies uint64) {
 func TestANodeGetsOnlyWhatItHasMissed(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
-		a := startAbsence(t, func(*Config) {})
+		a := startAbsence(t, largeStore, func(*Config) {})
 		a.publish(2)
 		a.awaitStatus(catchesUp(oncelog.FromLog))
 
@@ -142,7 +145,7 @@ func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 	t.Run("the setting", func(t *testing.T) {
 		t.Parallel()
 		inBubble(t, func(t *testing.T) {
-			a := startAbsence(t, func(c *Config) { c.CatchUpBytes = 1 << 20 })
+			a := startAbsence(t, largeStore, func(c *Config) { c.CatchUpBytes = 1 << 20 })
 			a.publish(2)
 			a.awaitGivenUp()
 
@@ -159,7 +162,7 @@ func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			var free atomic.Uint64
 			free.Store(1 << 30)
-			a := startAbsence(t, func(c *Config) {
+			a := startAbsence(t, largeStore, func(c *Config) {
 				c.DiskReserve = 1 << 20
 				c.free = func() (uint64, error) { return free.Load(), nil }
 			})
@@ -174,7 +177,7 @@ func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 	t.Run("an erased event", func(t *testing.T) {
 		t.Parallel()
 		inBubble(t, func(t *testing.T) {
-			a := startAbsence(t, func(c *Config) { c.purgePatience = time.Second })
+			a := startAbsence(t, largeStore, func(c *Config) { c.purgePatience = time.Second })
 			_, id := publishPassword(t, a.present[0].Node)
 			a.publish(2)
 			a.awaitStatus(catchesUp(oncelog.FromLog))

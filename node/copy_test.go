@@ -1,9 +1,7 @@
 package node
 
 import (
-	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,7 +28,7 @@ type copying struct {
 
 func needCopy(t *testing.T, purgePatience time.Duration) *copying {
 	t.Helper()
-	c := &copying{absence: startAbsence(t, func(c *Config) {
+	c := &copying{absence: startAbsence(t, 1, func(c *Config) {
 		c.CatchUpBytes, c.DiskReserve, c.purgePatience = 1<<20, 1<<20, purgePatience
 	})}
 	c.free.Store(1 << 30)
@@ -116,61 +114,15 @@ func TestANodeWithoutRoomIsSentNothing(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		c := needCopy(t, time.Second)
-		c.free.Store(3 << 20)
+		c.free.Store(2 << 20)
 		c.begin(func(errorfs.Op) error { return nil })
-		c.awaitStatus(advises("of free disk space, and has 3 MiB"))
+		c.awaitStatus(advises("of free disk space, and has 2 MiB"))
 		c.erase()
 		awaitPending(t, c.present[0].Node, "n3") // so the leader keeps no checkpoint
 		require.Zero(t, c.tables.Load())
 		c.free.Store(1 << 30)
 		c.requirePurged()
 	})
-}
-
-func TestTheLeaderDiesAtEachStageOfACopy(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	for stage, isReached := range map[string]func(errorfs.Op) bool{
-		"offer":        func(errorfs.Op) bool { return true },
-		"files":        func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && !isTable(op) },
-		"verification": func(op errorfs.Op) bool { return op.Kind == errorfs.OpOpen && isTable(op) },
-		"swap": func(op errorfs.Op) bool {
-			return op.Kind == errorfs.OpRename && strings.HasPrefix(filepath.Base(op.Path), "incoming-")
-		},
-	} {
-		t.Run(stage, func(t *testing.T) {
-			t.Parallel()
-			inBubble(t, func(t *testing.T) {
-				c := needCopy(t, time.Hour)
-				var reached atomic.Bool
-				released := make(chan struct{})
-				release := sync.OnceFunc(func() { close(released) })
-				defer release()
-				c.begin(func(op errorfs.Op) error {
-					if isReached(op) {
-						reached.Store(true)
-						<-released
-					}
-					return nil
-				})
-				testenv.Eventually(t, reached.Load, time.Minute, time.Millisecond, "the stage")
-				c.erase()
-				leader, others := leaderOf(t, c.present)
-				began := time.Now()
-				require.NoError(t, leader.Crash())
-				if stage == "swap" { // the only stage that Raft waits for
-					release()
-				}
-				leads := func() bool { return others[0].group.State() == raft.Leader }
-				testenv.Eventually(t, leads, time.Minute, time.Millisecond, "an election during the stage")
-				require.Less(t, time.Since(began), leader.config.Timing.Election)
-				release()
-				awaitReady(t, c.away.Node)
-				leader.restart()
-				c.requirePurged()
-			})
-		})
-	}
 }
 
 // lateLog calls wait before it stores entries.

@@ -24,6 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.SetParallel(8)
+	testenv.CollectLessOften()
 	// memberlist's last exchange may continue for one timeout after Shutdown. bbolt leaves a
 	// goroutine behind when it panics on a corrupted file.
 	goleak.VerifyTestMain(m,

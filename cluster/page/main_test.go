@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 	"github.com/oncelog/oncelog/node"
 )
@@ -28,14 +29,10 @@ func TestMain(m *testing.M) { os.Exit(nodetest.Main{M: m}.Run()) }
 func startForPage(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	browsertest.Chromium(t)
-	o.Timeout, o.Dir = patience, t.TempDir()
 	if o.Nodes != 1 { // The default is three.
 		o.RaftProfile = node.RaftSlow // A browser uses enough CPU time to cause an election.
 	}
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), o)
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
-	return c
+	return rig.Start(t, nodetest.Program(t), o)
 }
 
 // shellOutput runs a command line of oncelog against a node, and returns its standard output.

@@ -122,11 +122,9 @@ func failWith(t *testing.T, n *cluster.Node, topic, reason string) {
 // erasures.
 func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
 	earlier, this, ctx := releases.BeforeFences.Build(t), nodetest.Program(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, earlier, cluster.Options{})
 	first := c.Nodes()[0].Client()
-	_, err = first.Publish(ctx, rig.Event("signup", "1"))
+	_, err := first.Publish(ctx, rig.Event("signup", "1"))
 	require.NoError(t, err)
 	features := map[string]func(context.Context) error{
 		"erase": func(ctx context.Context) error {

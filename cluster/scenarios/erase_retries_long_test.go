@@ -19,9 +19,7 @@ import (
 func TestRetriesArePurgedNextToAnEarlierVersion(t *testing.T) {
 	t.Parallel()
 	earlier, ctx := releases.BeforeMeters.Build(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, earlier, cluster.Options{})
 	upgraded := c.Nodes()[0] // the node that awaitPurged asks
 	require.NoError(t, upgraded.Stop(ctx))
 	rig.Spec(upgraded).Binary = nodetest.Program(t)

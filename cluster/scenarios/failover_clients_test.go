@@ -37,10 +37,7 @@ import (
 func TestClientsOutliveTheirLeaders(t *testing.T) {
 	t.Parallel()
 	const kills = 3
-	options := cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Config: inboxes(t)}
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), options)
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, nodetest.Program(t), cluster.Options{Config: inboxes(t)})
 	callers := newTrial(t, c, func(cfg *loadgen.Config) {
 		steady(cfg)
 		cfg.Batch, cfg.Concurrency, cfg.Rate = 1, 256, 2000

@@ -11,8 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
@@ -23,9 +21,7 @@ func TestAShipmentInPartsIsStoredOnceThroughALeadersDeath(t *testing.T) {
 	t.Parallel()
 	const records = 8192
 	ctx := t.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Processes(t)
 	body := `{"resourceLogs":[{"resource":{"attributes":[{"key":"` + strings.Repeat("x", 4200) + `"}]},` +
 		`"scopeLogs":[{"logRecords":[` +
 		strings.Repeat(`{"timeUnixNano":"1766126176000000001"},`, records-1) + `{}]}]}]}`

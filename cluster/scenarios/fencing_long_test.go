@@ -38,9 +38,7 @@ func (l *writtenLog) restoreInto(t *testing.T, o cluster.Options) *writtenLog {
 	saved, err := rig.BackUp(t.Context(), l.Nodes()[0], filepath.Join(t.TempDir(), "events.backup"))
 	require.NoError(t, err)
 	o.Timeout, o.Dir = rig.Patience, t.TempDir()
-	c, err := cluster.NewProcesses(nodetest.Program(t), o)
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, nodetest.Program(t), o)
 	_, err = saved.Restore(c.Nodes()[0].Dir(), c.Nodes()[0].Name())
 	require.NoError(t, errors.Join(err, saved.Close()))
 	return &writtenLog{Cluster: c}

@@ -41,12 +41,8 @@ func profiled(t *testing.T) *cluster.Cluster {
 
 func profiledWith(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
-	o.Timeout, o.Dir = rig.Patience, t.TempDir()
 	o.RaftProfile, o.SecretFile = node.RaftProfile(os.Getenv(profileVariable)), os.Getenv(secretVariable)
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), o)
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
-	return c
+	return rig.Start(t, nodetest.Program(t), o)
 }
 
 // failover describes what happened after the loss of a leader. All times are in milliseconds since

@@ -40,9 +40,7 @@ func restore(t *testing.T, path string, info backup.Info) *cluster.Cluster {
 	_, err = f.Restore(filepath.Join(dir, "n1"), "n1")
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: dir})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, nodetest.Program(t), cluster.Options{Dir: dir})
 	stats, err := c.WaitCaughtUp(t.Context())
 	require.NoError(t, err)
 	for _, s := range stats {

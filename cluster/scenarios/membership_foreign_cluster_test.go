@@ -21,9 +21,7 @@ import (
 func TestAForeignClusterChangesNothing(t *testing.T) {
 	t.Parallel()
 	ours := rig.Processes(t)
-	theirs, err := cluster.NewProcesses(nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, theirs)
+	theirs := rig.New(t, nodetest.Program(t), cluster.Options{})
 	ourMembers := membersOf(t, ours)
 	for i, n := range theirs.Nodes() {
 		// They must found their own cluster first. Otherwise they would join ours.

@@ -26,9 +26,7 @@ import (
 func TestThreeNodesBecomeFiveAndThreeAgain(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Joiners: 2})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, nodetest.Program(t), cluster.Options{Joiners: 2})
 	stay, come := c.Nodes()[:3], c.Nodes()[3:]
 	load := startFlow(t, stay)
 	for i, n := range come {
@@ -182,9 +180,7 @@ func (f *flow) end(t *testing.T) {
 func TestAHangingNodeCanBeRemovedUnderLoad(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Processes(t)
 	stay, hanging := c.Nodes()[:2], c.Nodes()[2]
 	rig.HandOver(t, c, stay[0], stay[0])
 	require.NoError(t, hanging.Pause())

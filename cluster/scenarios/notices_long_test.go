@@ -35,9 +35,7 @@ import (
 func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
 	t.Parallel()
 	this, backups, ctx := nodetest.Program(t), t.TempDir(), t.Context()
-	c, err := cluster.NewProcesses(this, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, this, cluster.Options{})
 	for _, n := range c.Nodes() {
 		rig.Spec(n).BackupTo, rig.Spec(n).BackupEvery = place.Directory(backups), 200*time.Millisecond
 	}
@@ -78,9 +76,7 @@ func replaceWithItsBackup(t *testing.T, c *cluster.Cluster, backups string) *clu
 	require.NoError(t, c.Kill())
 	got := restoreWith(t, program, backups, filepath.Join(dir, "n1"), "--until-entry", fmt.Sprint(stats.AppliedIndex))
 	require.Equal(t, stats.Digest, got.Digest)
-	restored, err := cluster.StartProcesses(t.Context(), program, cluster.Options{Nodes: 1, Timeout: rig.Patience, Dir: dir})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, restored)
+	restored := rig.Start(t, program, cluster.Options{Nodes: 1, Dir: dir})
 	require.Equal(t, events, recordsOf(t, restored.Nodes()[0]))
 	return restored
 }

@@ -20,9 +20,7 @@ import (
 func TestALeaderThatCannotReachAFollowerHandsOver(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.NewProcesses(nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Links: true})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, nodetest.Program(t), cluster.Options{Links: true})
 	leader, follower, third := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 	rig.Spec(leader).DisableSlowHandover = false
 	require.NoError(t, c.Start(ctx))

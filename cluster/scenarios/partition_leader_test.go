@@ -23,9 +23,7 @@ import (
 // linked starts a cluster of processes whose links can fail.
 func linked(t *testing.T) (*cluster.Cluster, *cluster.Links) {
 	t.Helper()
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Links: true})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, nodetest.Program(t), cluster.Options{Links: true})
 	links, err := c.Links(t.Context())
 	require.NoError(t, err)
 	return c, links

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
@@ -20,9 +19,7 @@ func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 	nodetest.SkipShort(t)
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Processes(t)
 	keeper, reset, behind := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 
 	earlier := t.TempDir()
@@ -41,7 +38,7 @@ func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 	require.NoError(t, os.CopyFS(reset.Dir(), os.DirFS(earlier)))
 	require.NoError(t, errors.Join(reset.Start(), behind.Start()))
 	require.NoError(t, c.WaitReady(ctx))
-	_, err = behind.Client().Publish(ctx, rig.Event("after", "1"))
+	_, err := behind.Client().Publish(ctx, rig.Event("after", "1"))
 	require.NoError(t, err)
 
 	require.NoError(t, keeper.Start())

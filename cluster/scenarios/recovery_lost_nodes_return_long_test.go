@@ -36,9 +36,7 @@ func TestLostNodesThatComeBackAfterARecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()
-			c, err := cluster.StartProcesses(ctx, nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Joiners: 2})
-			require.NoError(t, err)
-			nodetest.CloseLater(t, c)
+			c := rig.Start(t, nodetest.Program(t), cluster.Options{Joiners: 2})
 			survivor, lost, joiners := c.Nodes()[0], c.Nodes()[1:3], c.Nodes()[3:]
 			require.NoError(t, c.Stop(ctx))
 			id, err := rig.NodeID(survivor)

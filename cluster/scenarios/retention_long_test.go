@@ -15,7 +15,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -63,9 +62,7 @@ func awaitStores(t *testing.T, c *cluster.Cluster, most int64) {
 // Retention removes old events under load. Their disk space must be freed, all nodes must agree,
 // and a removed event must still be a duplicate with its first id.
 func TestRetentionUnderLoad(t *testing.T) {
-	c, err := cluster.StartProcesses(t.Context(), rig.OwnProgram(t), cluster.Options{Dir: t.TempDir(), Timeout: time.Minute})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, rig.OwnProgram(t), cluster.Options{Timeout: time.Minute})
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

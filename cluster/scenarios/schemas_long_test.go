@@ -56,9 +56,7 @@ func postTo(t *testing.T, n *cluster.Node, path, body string, headers ...string)
 
 func TestASchemaGuardsEveryWayIn(t *testing.T) {
 	t.Parallel()
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Config: inboxes(t)})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, nodetest.Program(t), cluster.Options{Config: inboxes(t)})
 	const lots, detail = `"lots"`, `","detail":"must be an integer"}]`
 	cloudEvent := func(id string) string {
 		return `{"specversion":"1.0","type":"usage","source":"s","id":"` + id + `","data":{"tokens":"lots"}}`
@@ -88,7 +86,7 @@ func TestASchemaGuardsEveryWayIn(t *testing.T) {
 		}
 		binary := []string{"Ce-Specversion: 1.0", "Ce-Type: usage", "Ce-Source: s", "Ce-Id: new", "Content-Type: application/json"}
 		require.Contains(t, postTo(t, n, "/publish", `{"tokens":"lots"}`, binary...), "/data/tokens"+detail)
-		_, err = n.Client().Publish(t.Context(), numbered("misspelled"))
+		_, err := n.Client().Publish(t.Context(), numbered("misspelled"))
 		require.EqualError(t, err, "not an event: /payload is not allowed by the schema")
 	}
 	stats, err := c.WaitCaughtUp(t.Context())

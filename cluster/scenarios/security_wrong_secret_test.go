@@ -25,10 +25,7 @@ func newSecretFile(t *testing.T) string {
 // securedProcesses is like rig.Processes, but the cluster has a secret.
 func securedProcesses(t *testing.T) *cluster.Cluster {
 	t.Helper()
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), SecretFile: newSecretFile(t)})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
-	return c
+	return rig.Start(t, nodetest.Program(t), cluster.Options{SecretFile: newSecretFile(t)})
 }
 
 // A node with another secret, or without one, can't join, and must log the reason within seconds.
@@ -39,9 +36,7 @@ func TestANodeWithAnotherSecretSaysSo(t *testing.T) {
 		"the other node has another cluster secret":                  {SecretFile: newSecretFile(t)},
 		"the other node has a cluster secret, and this one has none": {},
 	} {
-		stranger, err := cluster.NewProcesses(nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Nodes: 1, Dir: t.TempDir()})
-		require.NoError(t, err)
-		nodetest.CloseLater(t, stranger)
+		stranger := rig.New(t, nodetest.Program(t), cluster.Options{Nodes: 1})
 		n := stranger.Nodes()[0]
 		rig.Spec(n).Security, rig.Spec(n).BootstrapExpect, rig.Spec(n).Name = config, 0, "n4"
 		for _, other := range c.Nodes() {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -50,9 +49,7 @@ func awaitNeedOfCopy(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 // all events again.
 func TestKilledRightAfterSnapshots(t *testing.T) {
 	t.Parallel()
-	c, err := cluster.StartProcesses(t.Context(), rig.OwnProgram(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, rig.OwnProgram(t), cluster.Options{})
 	const kills, mostKills = 4, 16
 	var rounds []*trial
 	var sent, resent uint64

@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/faultnet"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -23,9 +22,7 @@ const snapshotGivenUp = "dropping an unfinished copy of the store"
 // A follower was down and is far behind. The leader is paused while it sends the follower a
 // snapshot. The follower must vote, and take the next leader's snapshot instead.
 func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
-	c, err := cluster.StartProcesses(t.Context(), rig.OwnProgram(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), Links: true})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, rig.OwnProgram(t), cluster.Options{Links: true})
 	links, err := c.Links(t.Context())
 	require.NoError(t, err)
 	behind := rig.Others(c, rig.Leader(t, c))[0]

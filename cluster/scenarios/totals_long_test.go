@@ -139,9 +139,7 @@ func totalsOfPostgreSQL(t *testing.T, database string, events []oncelog.Event) [
 // client finds a node that can respond.
 func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
 	t.Parallel()
-	c, err := cluster.NewProcesses(releases.BeforeFences.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, releases.BeforeFences.Build(t), cluster.Options{})
 	rig.Spec(c.Node("n3")).Binary = nodetest.Program(t)
 	require.NoError(t, c.Start(t.Context()))
 	all, err := c.Client()

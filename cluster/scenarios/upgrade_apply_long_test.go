@@ -28,9 +28,7 @@ retention."logs.*".max-age = "2d"
 meter.calls = {topic = "call", thresholds = {notices = "billing", total = 1000}}
 `
 	this, ctx := nodetest.Program(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, releases.BeforeThresholds.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, releases.BeforeThresholds.Build(t), cluster.Options{})
 	dir := t.TempDir()
 	apply := func(text, flag string, status int) string {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "d.toml"), []byte(text), 0o600))

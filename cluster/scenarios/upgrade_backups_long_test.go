@@ -135,10 +135,7 @@ func startBackedUp(t *testing.T, program, in, to string, nodes int) *cluster.Clu
 	t.Helper()
 	config := filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = \"100ms\"", to), 0o600))
-	c, err := cluster.StartProcesses(t.Context(), program, cluster.Options{Nodes: nodes, Timeout: rig.Patience, Dir: in, Config: config})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
-	return c
+	return rig.Start(t, program, cluster.Options{Nodes: nodes, Dir: in, Config: config})
 }
 
 func publishAndCopy(t *testing.T, c *cluster.Cluster, id string) {

@@ -24,9 +24,7 @@ import (
 func TestRollingUpgradeWithABalance(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.StartProcesses(ctx, releases.BeforeStatements.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, releases.BeforeStatements.Build(t), cluster.Options{})
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -18,14 +18,12 @@ import (
 func TestAnEarlierReleaseCatchesUpFromTheLog(t *testing.T) {
 	earlier, ctx := releases.BeforeStatements.Build(t), t.Context()
 	// Another leader would send a copy, so a busy machine must not cause an election.
-	c, err := cluster.NewProcesses(earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), RaftProfile: "slow"})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, earlier, cluster.Options{RaftProfile: "slow"})
 	leader, away := c.Nodes()[0], c.Nodes()[2]
 	rig.Spec(leader).Binary = nodetest.Program(t)
 	require.NoError(t, c.Start(ctx))
 	rig.PublishNoise(t, c, 40)
-	_, err = c.WaitCaughtUp(ctx)
+	_, err := c.WaitCaughtUp(ctx)
 	require.NoError(t, err)
 	rig.HandOver(t, c, leader, leader)
 	require.NoError(t, away.Stop(ctx))

@@ -34,9 +34,7 @@ func goBackWithColumns(t *testing.T, index []string) {
 	const events = 2000
 	this, earlier, ctx := nodetest.Program(t), releases.BeforeJournal.Build(t), t.Context()
 	columns := []string{"customer", "tokens", "amount"}
-	c, err := cluster.NewProcesses(this, cluster.Options{Nodes: 1, Timeout: rig.Patience, Dir: t.TempDir(), Columns: columns})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.New(t, this, cluster.Options{Nodes: 1, Columns: columns})
 	n := c.Nodes()[0]
 	rig.Spec(n).Index = index
 	restart := func(program string, columns []string) {

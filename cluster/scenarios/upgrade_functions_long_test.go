@@ -21,9 +21,7 @@ import (
 func TestSeveralFunctionsAndExpiryWaitForTheLastNodesUpgrade(t *testing.T) {
 	t.Parallel()
 	this, earlier, ctx := nodetest.Program(t), releases.BeforeJournal.Build(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, earlier, cluster.Options{})
 	first := c.Nodes()[0]
 	m := oncelog.Meter{Name: "calls", Topics: []string{"call"}, Sum: "usd", Also: oncelog.MeterFunctions{Sum: []string{"tokens"}}}
 	create := func(ctx context.Context) error {
@@ -51,7 +49,7 @@ func TestSeveralFunctionsAndExpiryWaitForTheLastNodesUpgrade(t *testing.T) {
 	}
 	requests := []func(context.Context) error{create, createRate, setKeep, createQuarters}
 
-	_, err = first.Client().CreateMeter(ctx, oncelog.Meter{Name: "daily", Topics: []string{"call"}, Window: "day"})
+	_, err := first.Client().CreateMeter(ctx, oncelog.Meter{Name: "daily", Topics: []string{"call"}, Window: "day"})
 	require.NoError(t, err)
 	for _, request := range requests {
 		require.ErrorIs(t, request(ctx), errors.ErrUnsupported)

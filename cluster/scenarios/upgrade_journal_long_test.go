@@ -39,9 +39,7 @@ func awaitJournals(t *testing.T, c *cluster.Cluster) {
 func TestRollingUpgradeAndBackWithJournals(t *testing.T) {
 	t.Parallel()
 	earlier := releases.BeforeJournal.Build(t)
-	c, err := cluster.StartProcesses(t.Context(), earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, earlier, cluster.Options{})
 	begun := time.Now()
 	replaceUnderLoad(t, c, nodetest.Program(t))
 	awaitJournals(t, c)

@@ -23,9 +23,7 @@ import (
 func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	t.Parallel()
 	this, earlier, ctx := nodetest.Program(t), releases.BeforeThresholds.Build(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, this, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, this, cluster.Options{})
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	replace := func(program string, nodes ...*cluster.Node) {
 		for _, n := range nodes {

@@ -50,9 +50,7 @@ func TestRollingUpgrade(t *testing.T) {
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.Build(t)
-			c, err := cluster.StartProcesses(t.Context(), released, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), SecretFile: newSecretFile(t)})
-			require.NoError(t, err)
-			nodetest.CloseLater(t, c)
+			c := rig.Start(t, released, cluster.Options{SecretFile: newSecretFile(t)})
 			t.Logf("from %s, commit %s, to %s", earlier.Version, earlier.Commit, versionOf(t, this))
 			if earlier == releases.BeforeMeters {
 				t.Run("meters wait for all nodes", func(t *testing.T) { requireNoMeters(t, c, this) })
@@ -147,9 +145,7 @@ func versionOf(t *testing.T, program string) string {
 func TestRollingUpgradeWithConsumers(t *testing.T) {
 	t.Parallel()
 	earlier, this := releases.BeforeRetries.Build(t), nodetest.Program(t)
-	c, err := cluster.StartProcesses(t.Context(), earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, earlier, cluster.Options{})
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -62,9 +62,7 @@ func TestWorkersOutliveAnOutage(t *testing.T) {
 	_, err = db.Exec(ctx, `CREATE TABLE oncelog_effects (consumer text, topic text, event_id text, PRIMARY KEY (consumer, topic, event_id));
 		CREATE TABLE counted (consumer text)`)
 	require.NoError(t, err)
-	c, err := cluster.StartProcesses(ctx, program, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.Start(t, program, cluster.Options{})
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -158,13 +157,10 @@ func NodeSettings(t *testing.T) string {
 // StartNodes runs a cluster with a secret until the test ends.
 func StartNodes(t *testing.T, program string, o cluster.Options) *cluster.Cluster {
 	t.Helper()
-	o.Timeout, o.Dir, o.SecretFile = rig.Patience, t.TempDir(), filepath.Join(t.TempDir(), "cluster.secret")
+	o.SecretFile = filepath.Join(t.TempDir(), "cluster.secret")
 	_, err := security.Create(o.SecretFile)
 	require.NoError(t, err)
-	c, err := cluster.StartProcesses(t.Context(), program, o)
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
-	return c
+	return rig.Start(t, program, o)
 }
 
 // Secrets returns the secrets of a cluster from [StartNodes].

@@ -4,6 +4,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -36,13 +37,32 @@ func ListenAt(n *cluster.Node, a cluster.Addresses) {
 	s.HTTPAddr, s.RaftAddr, s.GossipAddr, s.Pprof = a.HTTP, a.Raft, a.Gossip, a.Pprof
 }
 
-// Processes starts a cluster of processes and closes it at the end of the test.
-func Processes(t *testing.T) *cluster.Cluster {
+// New returns a cluster of processes that hasn't started yet, and closes it at the end of the test. By default, the
+// cluster has a temporary directory, and [Patience] as its timeout.
+func New(t testing.TB, program string, o cluster.Options) *cluster.Cluster {
 	t.Helper()
-	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: Patience, Dir: t.TempDir()})
+	o.Timeout = cmp.Or(o.Timeout, Patience)
+	if o.Dir == "" {
+		o.Dir = t.TempDir()
+	}
+	c, err := cluster.NewProcesses(program, o)
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	return c
+}
+
+// Start is like [New], but also starts the cluster.
+func Start(t testing.TB, program string, o cluster.Options) *cluster.Cluster {
+	t.Helper()
+	c := New(t, program, o)
+	require.NoError(t, c.Start(t.Context()))
+	return c
+}
+
+// Processes starts three nodes of this version with the default Raft profile, for a test that needs an election.
+func Processes(t *testing.T) *cluster.Cluster {
+	t.Helper()
+	return Start(t, nodetest.Program(t), cluster.Options{})
 }
 
 // InProcess starts a cluster in this process and closes it at the end of the test.

@@ -26,16 +26,20 @@ export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
+# Nobody debugs the programs of "make cluster" and of the tests, and Go compiles faster without debug information.
+# The variable GOFLAGS hides what "go env -w" has saved, so this asks Go for the user's flags.
+QUICK_FLAGS := -gcflags=all=-dwarf=false $$(go env GOFLAGS)
+
 # Tests check invariants, unlike benchmarks and releases. GOFLAGS passes the tag on to the programs that tests build.
 # A flag -tags replaces the one in GOFLAGS, so it must repeat this tag.
 INVARIANTS := oncelog_invariants
-WITH_INVARIANTS := GOFLAGS="$$GOFLAGS -tags=$(INVARIANTS)"
+WITH_INVARIANTS := GOFLAGS="$(QUICK_FLAGS) -tags=$(INVARIANTS)"
 
 # The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
 GO_TEST := $(WITH_INVARIANTS) go test -vet=off -pgo=off
 
 # Without its symbols, the program is linked sooner.
-GO_BUILD := go build -pgo=off -ldflags='-s -w'
+GO_BUILD := GOFLAGS="$(QUICK_FLAGS)" go build -pgo=off -ldflags='-s -w'
 
 # Builds the program once, for all packages that start it. Its new path keeps their results out of Go's cache.
 WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
@@ -155,7 +159,7 @@ race race-all:
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build
 race-build:
-	CGO_ENABLED=1 go list -pgo=off -test -deps -export $(RACE) >/dev/null
+	CGO_ENABLED=1 $(WITH_INVARIANTS) go list -pgo=off -test -deps -export $(RACE) >/dev/null
 
 # An empty program shows whether this machine runs 32-bit code, before Go compiles the whole state machine.
 .PHONY: test-32
@@ -273,7 +277,7 @@ packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
 modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
 # Only DuckDB needs cgo. The linter itself is built without it, or Go would compile it a second time.
 WITH_CGO = env CGO_ENABLED=$$([[ $$file = */duckdb/* ]] && echo 1 || echo 0)
-modules-build: IN_EACH = $(WITH_CGO) go list -tags $(INVARIANTS) -pgo=off -test -deps -export ./... >/dev/null
+modules-build: IN_EACH = $(WITH_CGO) $(WITH_INVARIANTS) go list -pgo=off -test -deps -export ./... >/dev/null
 modules-test: IN_EACH = $(WITH_CGO) $(GO_TEST) -count=1 ./...
 modules-lint: IN_EACH = go mod tidy -diff && $(subst go run,go run -exec "$(WITH_CGO)",$(GOLANGCI_LINT)) run ./...
 modules-build modules-test modules-lint:

@@ -2,11 +2,15 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
@@ -25,6 +29,9 @@ type crasher struct {
 	armed   bool
 	random  *rand.Rand
 	crashes []crash
+	writes  int
+	// seen has a hash of each crash's disk.
+	seen map[uint64]bool
 }
 
 type crash struct {
@@ -33,7 +40,7 @@ type crash struct {
 }
 
 func newCrasher() (*crasher, vfs.FS) {
-	c := &crasher{disk: vfs.NewCrashableMem(), random: rand.New(rand.NewPCG(5, 6))}
+	c := &crasher{disk: vfs.NewCrashableMem(), random: rand.New(rand.NewPCG(5, 6)), seen: map[uint64]bool{}}
 	return c, errorfs.Wrap(c.disk, c)
 }
 
@@ -43,16 +50,51 @@ func (c *crasher) String() string { return "crasher" }
 func (c *crasher) MaybeError(op errorfs.Op) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.armed && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-		for _, percent := range []int{0, 50, 100} {
-			name := fmt.Sprintf("operation %d, kind %d of %s, %d%% of what was not synced kept", len(c.crashes)/3, op.Kind, op.Path, percent)
-			c.crashes = append(c.crashes, crash{name, c.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: c.random})})
+	if !c.armed || op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
+		return nil
+	}
+	c.writes++
+	for _, percent := range []int{0, 50, 100} {
+		disk := c.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: c.random})
+		hash := xxhash.New()
+		if err := dumpFiles(hash, disk, "/"); err != nil {
+			return err
 		}
+		// Most power losses leave the same files as an earlier one, and would only repeat its checks.
+		if c.seen[hash.Sum64()] {
+			continue
+		}
+		c.seen[hash.Sum64()] = true
+		name := fmt.Sprintf("operation %d, kind %d of %s, %d%% of what was not synced kept", c.writes, op.Kind, op.Path, percent)
+		c.crashes = append(c.crashes, crash{name, disk})
 	}
 	return nil
 }
 
-// during runs step and returns a crash for each of its writes.
+// dumpFiles writes the names and contents of everything at or below a path.
+func dumpFiles(w io.Writer, disk vfs.FS, path string) error {
+	info, err := disk.Stat(path)
+	if err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintln(w, path, info.IsDir(), info.Size())
+	if !info.IsDir() {
+		file, err := disk.Open(path)
+		if err != nil {
+			return err
+		}
+		_, err = io.CopyN(w, file, info.Size())
+		return errors.Join(err, file.Close())
+	}
+	names, err := disk.List(path)
+	slices.Sort(names)
+	for _, name := range names {
+		err = errors.Join(err, dumpFiles(w, disk, disk.PathJoin(path, name)))
+	}
+	return err
+}
+
+// during runs step and returns a crash for each different disk that a power loss at one of its writes leaves.
 func (c *crasher) during(step func()) []crash {
 	c.mu.Lock()
 	c.armed = true
@@ -125,6 +167,7 @@ func TestCrashAtEachStepOfOpenAndFlush(t *testing.T) {
 			require.NoError(t, err)
 			c.mu.Lock()
 			promises = append(promises, promise{len(c.crashes), s.State()})
+			clear(c.seen) // A disk that was good enough before this promise may break it.
 			c.mu.Unlock()
 			require.NoError(t, s.Close())
 		}

@@ -64,6 +64,7 @@ demo: build-quick ## a cluster under load, its leader killed after 5 s and broug
 # Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
 .PHONY: test
 test: export TMPDIR ?= $(FAST_TMPDIR)
+test: export RAPID_CHECKS ?= $(if $(CI),100,10)
 test: ## the quick and the slow tests
 	@echo "Building the tests. The first build takes a few minutes."
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...

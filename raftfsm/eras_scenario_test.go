@@ -30,7 +30,7 @@ func TestExpiringKeysAgreeWithTheModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	seen := map[string]int{}
-	rapid.Check(t, func(t *rapid.T) {
+	run := func(t *rapid.T) {
 		s := newKeyScenario(t, seen)
 		defer func() { s.leader.close(); s.follower.close() }()
 		s.run()
@@ -38,7 +38,11 @@ func TestExpiringKeysAgreeWithTheModel(t *testing.T) {
 			s.restore()
 			s.run()
 		}
-	})
+	}
+	// With few cases, one round may not reach everything.
+	for round := 0; round < 20 && seen["unchanged retry after a drop"] == 0; round++ {
+		rapid.Check(t, run)
+	}
 	t.Log(seen)
 	require.Positive(t, seen["unchanged retry after a drop"])
 }

@@ -238,7 +238,7 @@ func (s *shop) requireAgreement() {
 func TestCustomersGetExactlyTheNoticesThatTheirFiguresExplain(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for seed := range uint64(24) {
+	for seed := range uint64(testenv.Cases(24)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s := runShop(t, seed, NewSetNewRules)
 			require.Empty(t, s.complaints)

@@ -319,7 +319,7 @@ func TestNoticesAgreeWithTheModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	seen := map[string]int{}
-	rapid.Check(t, func(t *rapid.T) {
+	run := func(t *rapid.T) {
 		s := drawMeterScenario(t, KindThresholds)
 		s.requireAgreement(t)
 		if rapid.IntRange(0, 2).Draw(t, "restored") == 0 {
@@ -328,7 +328,11 @@ func TestNoticesAgreeWithTheModel(t *testing.T) {
 		for _, what := range s.model.seen {
 			seen[what]++
 		}
-	})
+	}
+	// With few cases, one round may not reach everything.
+	for round := 0; round < 20 && min(seen["percent"], seen["total"], seen["balance"]) == 0; round++ {
+		rapid.Check(t, run)
+	}
 	t.Log("notices:", seen)
 	require.Subset(t, slices.Collect(maps.Keys(seen)), []string{"percent", "total", "balance"})
 }

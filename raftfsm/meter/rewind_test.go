@@ -134,7 +134,7 @@ func TestARewindOnlyShowsExactFigures(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	shown, possible := 0, 0
-	for seed := range uint64(1500) {
+	for seed := range uint64(testenv.Cases(1500)) {
 		p := newPast(t, drawCrowdedStory(rand.New(rand.NewPCG(seed, 111)), 0))
 		for gap := 1; gap <= len(p.records); gap += 2 {
 			shown += p.requireExact(t, uint64(gap), seed)

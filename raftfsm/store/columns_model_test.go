@@ -122,11 +122,11 @@ func (w *columnTwins) compare(t *rapid.T) {
 
 // TestColumnsChangeNoTotal is the long version of this test.
 func TestColumnsChangeNoTotalInAFewLogs(t *testing.T) {
-	_, fromColumns := checkColumnTwins(t, 15)
+	_, fromColumns := checkColumnTwins(t, 3)
 	require.Positive(t, fromColumns)
 }
 
-// checkColumnTwins compares the totals of a limited number of random logs.
+// checkColumnTwins compares the totals of a number of random logs, or of more until one has read columns.
 func checkColumnTwins(t *testing.T, logs int) (compared, fromColumns int) {
 	t.Parallel()
 	testenv.Slow(t)
@@ -134,7 +134,7 @@ func checkColumnTwins(t *testing.T, logs int) (compared, fromColumns int) {
 	rapid.Check(t, func(t *rapid.T) {
 		// rapid only has a flag for the number of cases, which would apply to all tests.
 		// After a failure, it needs any number of cases to simplify the log.
-		if passed == logs && passed == begun {
+		if passed >= logs && fromColumns > 0 && passed == begun {
 			return
 		}
 		begun++

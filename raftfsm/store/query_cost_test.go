@@ -276,8 +276,9 @@ func TestRangesOfTimeInManyBlocksAgainstTheModel(t *testing.T) {
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, s.Close()) })
 			kept := fillSmallBlocks(t, s, random, stamp)
-			for i := range 40 {
-				if i == 20 {
+			half := max(testenv.Cases(20), len(allOrders))
+			for i := range 2 * half {
+				if i == half {
 					for topic, from := range map[string]uint64{"most": 30_000, "some": 3000, "rare": 5000} {
 						last := trim(t, s, topic, Keep{From: from}).Last
 						kept = slices.DeleteFunc(kept, func(r oncelog.Record) bool { return r.Topic == topic && r.ID <= last })

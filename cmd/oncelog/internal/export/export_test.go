@@ -143,7 +143,8 @@ func TestEachEventIsInOneFileWhereverARunFails(t *testing.T) {
 		}
 		for how := range 3 {
 			for step, more := 1, true; more; step++ {
-				for seed := range 12 {
+				for i := range testenv.Cases(12) {
+					seed := (step + i) % 12 // so that even a few cases interrupt the next run at various steps
 					random := rand.New(rand.NewPCG(uint64(step), uint64(seed)))
 					log, d, moved := newLog("aabab", 0, 0, 0, 1, 1, 0, 1, 1), newDisk(), bucket{}
 					more = failAt(log, d, moved, how, step, random)

@@ -65,9 +65,11 @@ demo: build-quick ## a cluster under load, its leader killed after 5 s and broug
 .PHONY: test
 test: export TMPDIR ?= $(FAST_TMPDIR)
 test: export RAPID_CHECKS ?= $(if $(CI),100,10)
+# Only long tests use the browser, whose library takes long to compile.
+test: TESTED = $(filter-out %/browsertest,$(shell go list ./...))
 test: ## the quick and the slow tests
 	@echo "Building the tests. The first build takes a few minutes."
-	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./raftfsm/store ./httpapi $(TESTED)
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 .PHONY: bench

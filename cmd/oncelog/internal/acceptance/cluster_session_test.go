@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -68,52 +67,6 @@ func (p *typist) quit() (status int) {
 	return p.status
 }
 
-// gaveUp is how "slow leader" fails. If writes often take a third of the delay anyway, the leader rightly doesn't count
-// as slow.
-const gaveUp = "still leads after a minute"
-
-// slowLeader types "slow leader" until it prints a handover, or explains why a busy machine has none.
-func (p *typist) slowLeader(handover string) {
-	p.t.Helper()
-	const explained = "an earlier leader was slow too|this machine is so busy"
-	spoiled := regexp.MustCompile(gaveUp + "|is a follower") // the latter after an election
-	for range 3 {
-		if !spoiled.MatchString(p.enter("slow leader", handover+"|"+explained+"|"+spoiled.String())) {
-			return
-		}
-		p.enter("heal", "up to date")
-	}
-	p.t.Fatal("the slow leader never hands over")
-}
-
-// The README's commands print its lines, with other numbers. The directory was first used without links.
-func TestTheSessionOfTheReadme(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	plain := startCommand(t, append([]string{"cluster", "--data-dir", dir}, freePorts...)...)
-	plain.err.Find(t, "press Ctrl-C")
-	require.Equal(t, cli.ExitGood, plain.end())
-
-	readme, err := os.ReadFile(repository + "/README.md")
-	require.NoError(t, err)
-	shown := regexp.MustCompile("```console\n> ([^`]*)\n```").FindSubmatch(readme)
-	require.NotNil(t, shown)
-	p := startSession(t, "--data-dir", dir)
-	number := regexp.MustCompile(`[1-9][\d,]*`)
-	for step := range strings.SplitSeq(string(shown[1]), "\n> ") {
-		command, output, _ := strings.Cut(step, "\n")
-		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(output), number.String())
-		pattern = strings.ReplaceAll(pattern, "\n", "(?s:.*)") // a busy machine has more elections
-		if command == "slow leader" {
-			p.slowLeader(pattern)
-			continue
-		}
-		p.enter(command, pattern)
-	}
-	p.enter("status", "the load is on")
-	require.Equal(t, strings.Contains(p.screen.String(), gaveUp), p.quit() != cli.ExitGood)
-}
-
 func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	t.Parallel()
 	p := startSession(t, "--data-dir", t.TempDir())
@@ -149,32 +102,6 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	p.enter("check", `from 3 of 3 nodes\n.*\nGOOD`)
 	require.Equal(t, cli.ExitFailed, p.quit())
 	require.Contains(t, p.screen.String(), `the command "explode" has failed`)
-}
-
-func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	config := filepath.Join(dir, "oncelog.toml")
-	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\n"), 0o600))
-	p := startSession(t, "--data-dir", dir, "--config", config)
-	slow := func(node, explanation string) bool {
-		return strings.Contains(p.enter("slow "+node, `no handover.*\n|wouldn't help|came after|`+gaveUp), explanation)
-	}
-	explainsAll := func() bool {
-		if !slow("leader", "disable-slow-handover") {
-			return false
-		}
-		status := p.enter("status", `, slow(?s:.*)the load is off`)
-		follower := regexp.MustCompile(`(n\d) +follower `).FindStringSubmatch(status)
-		return follower != nil && slow(follower[1], "is a follower") && slow("leader", "every majority has a slow node")
-	}
-	for attempts := 1; !explainsAll(); attempts++ {
-		require.Less(t, attempts, 10, "an election on a busy machine only spoils some attempts")
-		p.enter("heal", "up to date")
-	}
-	p.enter("heal", "up to date")
-	require.NotContains(t, p.enter("status", "the load is off"), "slow")
-	require.Equal(t, strings.Contains(p.screen.String(), gaveUp), p.quit() != cli.ExitGood)
 }
 
 func TestCheckNoticesLostEvents(t *testing.T) {

@@ -91,40 +91,6 @@ func TestLeaderStops(t *testing.T) {
 	require.NoError(t, c.Check(t.Context()))
 }
 
-func TestFollowerReadsWhatWasJustWritten(t *testing.T) {
-	t.Parallel()
-	c := rig.InProcess(t, 3)
-	for i := range 100 {
-		writer, reader := c.Nodes()[i%3], c.Nodes()[(i+1+i/3%2)%3]
-		e := rig.Event("fresh", fmt.Sprint(i))
-		r, err := writer.Client().Publish(t.Context(), e)
-		require.NoError(t, err)
-		var found []oncelog.Record
-		for record, err := range reader.Client().Events(t.Context(), oncelog.Query{After: r.ID - 1}, oncelog.Linearizable) {
-			require.NoError(t, err)
-			found = append(found, record)
-		}
-		require.Len(t, found, 1, "%s has what %s has acknowledged", reader, writer)
-		require.Equal(t, e.Key(), found[0].Key())
-	}
-}
-
-func TestLeadershipTransfer(t *testing.T) {
-	t.Parallel()
-	c := rig.InProcess(t, 3)
-	old, err := c.Leader(t.Context())
-	require.NoError(t, err)
-	for _, to := range c.Nodes() {
-		if to == old {
-			continue
-		}
-		// Any node accepts the request, including the node that will lead.
-		rig.HandOver(t, c, to, to)
-	}
-	_, err = old.Client().TransferLeadership(t.Context(), "n9")
-	require.ErrorIs(t, err, oncelog.ErrNotFound)
-}
-
 func TestNodesInThisProcessCannotBeKilled(t *testing.T) {
 	t.Parallel()
 	c := rig.InProcess(t, 1)

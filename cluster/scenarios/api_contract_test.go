@@ -19,7 +19,7 @@ import (
 // processes. Each check uses its own topic.
 func TestContract(t *testing.T) {
 	t.Parallel()
-	o := newOutsider(t, rig.Processes(t))
+	o := newOutsider(t, rig.Patient(t))
 	for _, check := range []struct {
 		name string
 		run  func(*testing.T, *outsider)

@@ -177,7 +177,7 @@ func (s *eventSource) moveTo(n *cluster.Node) error {
 func TestAsManyLiveReadersAsThereMayBe(t *testing.T) {
 	t.Parallel()
 	const readers = 1024
-	c := rig.Processes(t)
+	c := rig.Patient(t)
 	n := c.Nodes()[1]
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var reading sync.WaitGroup

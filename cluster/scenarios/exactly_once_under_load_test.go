@@ -136,7 +136,7 @@ func (tr *trial) verify(t *testing.T, report loadgen.Report) oncelog.Stats {
 }
 
 func TestLoadIsExact(t *testing.T) {
-	c := rig.Processes(t)
+	c := rig.Patient(t)
 	// A client with retries leaves a node that takes a second to accept a connection, as on a busy machine.
 	tr := newTrialOnce(t, c, c.Nodes(), nil)
 	report := tr.run(t, nil)

@@ -14,7 +14,9 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/cluster/internal/simulated"
 	"github.com/oncelog/oncelog/node/backup"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }
@@ -73,4 +75,16 @@ func leadElsewhere(t *testing.T, c *cluster.Cluster, n *cluster.Node) (leader *c
 		return err
 	}))
 	return leader
+}
+
+// inBubble runs a test in parallel with others, with a ready cluster on virtual time.
+func inBubble(t *testing.T, o cluster.Options, test func(*testing.T, *simulated.Cluster)) {
+	t.Helper()
+	nodetest.SkipShort(t)
+	t.Parallel()
+	testenv.Bubble(t, func(t *testing.T) {
+		c := simulated.New(t, testenv.NewRand(t).Uint64(), o)
+		require.NoError(t, c.Start(t.Context()))
+		test(t, c)
+	})
 }

@@ -20,7 +20,7 @@ import (
 // and all members must keep their votes.
 func TestAForeignClusterChangesNothing(t *testing.T) {
 	t.Parallel()
-	ours := rig.Processes(t)
+	ours := rig.Patient(t)
 	theirs := rig.New(t, nodetest.Program(t), cluster.Options{})
 	ourMembers := membersOf(t, ours)
 	for i, n := range theirs.Nodes() {

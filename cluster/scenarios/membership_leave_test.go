@@ -11,19 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
 // Clients publish without waiting for receipts (202) while their node leaves the cluster.
 func TestANodeLeavesWithoutLosingAcceptedEvents(t *testing.T) {
-	nodetest.SkipShort(t)
 	t.Parallel()
 	ctx := t.Context()
-	c, err := cluster.StartInProcess(ctx, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
+	c := rig.InProcess(t, 3)
 	leaving, stays := c.Nodes()[2], c.Nodes()[0]
 
 	accepted := make([]int, 8)
@@ -57,7 +52,7 @@ func TestANodeLeavesWithoutLosingAcceptedEvents(t *testing.T) {
 	for range accepted {
 		<-begun
 	}
-	_, err = stays.Client().Leave(ctx, leaving.Name(), false)
+	_, err := stays.Client().Leave(ctx, leaving.Name(), false)
 	require.NoError(t, err)
 	clients.Wait()
 

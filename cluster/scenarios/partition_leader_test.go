@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/cluster/internal/simulated"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node/rpc"
@@ -32,43 +34,45 @@ func linked(t *testing.T) (*cluster.Cluster, *cluster.Links) {
 // Cuts off the leader from both followers, in both directions or in one.
 func TestLeaderCutOff(t *testing.T) {
 	t.Parallel()
-	c, links := linked(t)
-	for name, fault := range map[string]func(*cluster.Links, *cluster.Node){
-		"both ways":    (*cluster.Links).Isolate,
-		"is not heard": func(l *cluster.Links, n *cluster.Node) { rig.SilenceAll(l, n, faultnet.ToTarget) },
-		"hears nobody": func(l *cluster.Links, n *cluster.Node) { rig.SilenceAll(l, n, faultnet.ToDialer) },
+	for name, fault := range map[string]linkFault{
+		"both ways":    (*simulated.Cluster).Cut,
+		"is not heard": (*simulated.Cluster).Silence,
+		"hears nobody": func(c *simulated.Cluster, leader, follower *cluster.Node) { c.Silence(follower, leader) },
 	} {
-		t.Run(name, func(t *testing.T) { testLeaderCutOff(t, c, links, fault) })
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, cluster.Options{}, func(t *testing.T, c *simulated.Cluster) { testLeaderCutOff(t, c, fault) })
+		})
 	}
 }
 
-func testLeaderCutOff(t *testing.T, c *cluster.Cluster, links *cluster.Links, fault func(*cluster.Links, *cluster.Node)) {
+type linkFault func(c *simulated.Cluster, leader, follower *cluster.Node)
+
+func testLeaderCutOff(t *testing.T, c *simulated.Cluster, fault linkFault) {
 	const between = 1000
 	old, err := c.Leader(t.Context())
 	require.NoError(t, err)
-	majority := rig.Others(c, old)
-	tr := newTrialOnce(t, c, majority, steady)
+	majority := rig.Others(c.Cluster, old)
+	tr := newTrialOnce(t, c.Cluster, majority, steady)
 	cutOff := &cutOff{node: old, topic: t.Name()}
-	before := lostOn(links, old)
 	report := tr.run(t, func(ctx context.Context) {
 		require.NoError(t, tr.meter.WaitAcked(ctx, between))
-		fault(links, old)
+		for _, follower := range majority {
+			fault(c, old, follower)
+		}
 		cut := tr.meter.ResetGap()
-		cutOff.publish(ctx)
+		cutOff.publish(ctx, c.HTTPClient())
 		next, err := c.LeaderAmong(ctx, majority...)
 		require.NoError(t, err)
 		require.NoError(t, tr.meter.WaitAcked(ctx, cut+between), "the majority goes on")
 		cutOff.requireNoAck(t)
-		links.Heal()
+		c.Heal()
 		healed := time.Now()
 		require.NoError(t, c.WaitReady(ctx))
 		t.Logf("%s took over from %s; gap in acked writes %s; all ready %s after healing", next.Name(), old.Name(),
 			tr.meter.LongestGap().Round(time.Millisecond), time.Since(healed).Round(time.Millisecond))
 	})
 	require.Empty(t, report.Errors, "clients of the majority see no error")
-	for other, lost := range lostOn(links, old) {
-		require.Greater(t, lost, before[other], "the links between %s and %s failed", old, other)
-	}
+	require.Less(t, tr.meter.LongestGap(), 2*time.Second, "the pause of their writes")
 	cutOff.requireAckAfterAll(t)
 
 	stats, err := c.WaitCaughtUp(t.Context())
@@ -87,17 +91,6 @@ func testLeaderCutOff(t *testing.T, c *cluster.Cluster, links *cluster.Links, fa
 	require.NoError(t, err, "the old leader takes events again")
 }
 
-// lostOn returns how much the links between a node and each other node have lost.
-func lostOn(links *cluster.Links, n *cluster.Node) map[string]int64 {
-	lost := make(map[string]int64)
-	for _, other := range rig.Hooks.LinkedNodes(links) {
-		if other != n {
-			lost[other.Name()] = links.Between(n, other).Traffic().Lost() + links.Between(other, n).Traffic().Lost()
-		}
-	}
-	return lost
-}
-
 // cutOff publishes through a node that is cut off.
 type cutOff struct {
 	node  *cluster.Node
@@ -112,7 +105,7 @@ type cutOff struct {
 
 // publish sends one event with a short timeout, which must fail, and one event with enough time for
 // the partition to heal.
-func (l *cutOff) publish(ctx context.Context) {
+func (l *cutOff) publish(ctx context.Context, via *http.Client) {
 	l.impatient, l.patient = make(chan error, 1), make(chan error, 1)
 	go func() {
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -124,7 +117,7 @@ func (l *cutOff) publish(ctx context.Context) {
 		// The load may end before this request gets a response.
 		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*rig.Patience)
 		defer cancel()
-		c, err := client.New([]string{l.node.URL()})
+		c, err := client.New([]string{l.node.URL()}, client.WithHTTPClient(via))
 		if err == nil {
 			defer c.Close()
 			_, err = c.Publish(patient, rig.Event(l.topic, "patient"))

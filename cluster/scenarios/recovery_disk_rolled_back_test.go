@@ -8,18 +8,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/cluster/internal/simulated"
 )
 
 // Two of three nodes have stored events. The disk of one of them is reset to an older state while
 // the other restarts. The third node also lacks the events, so these two can elect a leader without
 // them. The only node that still has the events must not follow that leader.
 func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
-	nodetest.SkipShort(t)
-	t.Parallel()
+	inBubble(t, cluster.Options{}, testADiskIsResetWhileItsPartnerRestarts)
+}
+
+func testADiskIsResetWhileItsPartnerRestarts(t *testing.T, c *simulated.Cluster) {
 	ctx := t.Context()
-	c := rig.Processes(t)
 	keeper, reset, behind := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 
 	earlier := t.TempDir()
@@ -33,7 +35,7 @@ func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	require.NoError(t, errors.Join(keeper.Kill(), reset.Kill()))
+	require.NoError(t, errors.Join(keeper.Crash(), reset.Crash()))
 	require.NoError(t, os.RemoveAll(reset.Dir()))
 	require.NoError(t, os.CopyFS(reset.Dir(), os.DirFS(earlier)))
 	require.NoError(t, errors.Join(reset.Start(), behind.Start()))
@@ -42,8 +44,6 @@ func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, keeper.Start())
-	awaitStopped(t, c, keeper)
-	said, err := rig.CountLogged(keeper, "lacks acknowledged events")
-	require.NoError(t, err)
-	require.Positive(t, said)
+	awaitStopped(t, c.Cluster, keeper)
+	require.ErrorContains(t, keeper.Err(), "lacks acknowledged events")
 }

@@ -9,19 +9,18 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/cluster/internal/simulated"
 )
 
 // All nodes have the same single address to join, and all lose power. The node at that address
 // doesn't return.
 func TestNodesFindEachOtherWithoutTheNodeThatIntroducedThem(t *testing.T) {
-	nodetest.SkipShort(t)
-	t.Parallel()
+	inBubble(t, cluster.Options{}, testNodesFindEachOtherWithoutTheNodeThatIntroducedThem)
+}
+
+func testNodesFindEachOtherWithoutTheNodeThatIntroducedThem(t *testing.T, c *simulated.Cluster) {
 	ctx := t.Context()
-	c, err := cluster.StartInProcess(ctx, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	nodetest.CloseLater(t, c)
 	require.NoError(t, c.Stop(ctx))
 	a, b := c.Nodes()[1], c.Nodes()[2]
 	for _, n := range []*cluster.Node{a, b} {

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/hooks"
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/node"
 )
 
 // Patience is the timeout of clusters in tests. A busy machine may need more than the default to
@@ -65,11 +66,18 @@ func Processes(t *testing.T) *cluster.Cluster {
 	return Start(t, nodetest.Program(t), cluster.Options{})
 }
 
-// InProcess starts a cluster in this process and closes it at the end of the test.
+// Patient is like [Processes], but with the slow Raft profile, so that a busy machine causes no election.
+func Patient(t *testing.T) *cluster.Cluster {
+	t.Helper()
+	return Start(t, nodetest.Program(t), cluster.Options{RaftProfile: node.RaftSlow})
+}
+
+// InProcess starts a cluster with the slow Raft profile in this process, and closes it at the end of the test.
 func InProcess(t *testing.T, nodes int) *cluster.Cluster {
 	t.Helper()
 	nodetest.SkipShort(t)
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{Timeout: Patience, Nodes: nodes, Dir: t.TempDir()})
+	options := cluster.Options{Timeout: Patience, Nodes: nodes, Dir: t.TempDir(), RaftProfile: node.RaftSlow}
+	c, err := cluster.StartInProcess(t.Context(), options)
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	return c

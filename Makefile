@@ -70,7 +70,6 @@ test: TESTED = $(filter-out %/browsertest,$(shell go list ./...))
 test: ## the quick and the slow tests
 	@echo "Building the tests. The first build takes a few minutes."
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./raftfsm/store ./httpapi $(TESTED)
-	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 .PHONY: bench
 bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" and so on
@@ -136,8 +135,9 @@ test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6
 test-long: ALONE = ^(TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays)$$
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
-		-skip '$(ALONE)' ./cluster/scenarios ./node $(sort $(dir $(FILES)))
+		-skip '$(ALONE)' ./cluster/scenarios ./cluster/packages ./cmd/oncelog/internal/acceptance ./node $(sort $(dir $(FILES)))
 	@TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -run '$(ALONE)' ./cmd/oncelog/internal/acceptance
+	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all

@@ -1,3 +1,5 @@
+//go:build long
+
 package packages
 
 import (
@@ -21,7 +23,7 @@ import (
 // lasts from publishing an event at another node until the event arrives. With "cut", the node's connections
 // to the others are reset. With "dropped", they fall silent.
 //
-//	go test ./cluster/packages -run '^$' -bench StalledNode
+//	go test -tags long ./cluster/packages -run '^$' -bench StalledNode
 func BenchmarkStalledNode(b *testing.B) {
 	for _, fault := range []string{"cut", "dropped", "frozen"} {
 		for _, role := range []string{"leader", "follower"} {

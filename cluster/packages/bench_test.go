@@ -1,3 +1,5 @@
+//go:build long
+
 package packages
 
 import (
@@ -19,7 +21,7 @@ import (
 // BenchmarkPackages prints each client's calls per second and latency, next to the same requests through its
 // bare HTTP library. The two take turns at the leader of three nodes, for ONCELOG_SECONDS each (2).
 //
-//	go test ./cluster/packages -run '^$' -bench Packages
+//	go test -tags long ./cluster/packages -run '^$' -bench Packages
 func BenchmarkPackages(b *testing.B) {
 	n := ownNodes(b, cluster.Options{})
 	leader, err := n.Leader(b.Context())

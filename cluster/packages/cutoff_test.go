@@ -114,38 +114,6 @@ func usageOf(t *testing.T, topic string) oncelog.Event {
 	return e
 }
 
-func TestAResponseThatEndsEarlyIsRequestedAgain(t *testing.T) {
-	each(t, func(s *scene) {
-		fillBalance(s.T, s.nodes, s.name)
-		acme, other := obj{"customer": "acme"}, s.name+".other"
-		batch := []obj{{"topic": other, "event_id": "b", "payload": obj{}}, {"topic": other, "event_id": "c", "payload": obj{}}}
-		over := with{"event_id": "over", "limits": obj{s.name: 0}}
-		for name, call := range map[string]func() outcome{
-			"events":    func() outcome { return s.log.call("events", with{"topics": s.name}).object().call("take", 9) },
-			"totals":    func() outcome { return s.log.call("aggregate", with{"topics": s.name, "sum": "tokens"}) },
-			"meter":     func() outcome { return s.log.call("meter_totals", s.name) },
-			"statement": func() outcome { return s.log.call("meter_statement", s.name) },
-			"history":   func() outcome { return s.log.call("meter_history", s.name, with{"where": acme}) },
-			"receipt":   func() outcome { return s.log.call("publish", other, obj{}, with{"event_id": "a"}) },
-			"receipts":  func() outcome { return s.log.call("publish_batch", batch) },
-			"refusal": func() outcome {
-				return s.log.call("publish", s.name, obj{"customer": "acme", "tokens": 1}, over).fails("OverLimit", "")
-			},
-		} {
-			proxy := newCutter(s.front)
-			want := call()
-			require.True(s, want.Error == "" || name == "refusal", want.Message)
-			for end := range proxy.each(s.T, 100) {
-				got := call()
-				require.Equal(s, want.Error, got.Error, "%s, cut after %d bytes: %s", name, end, got.Message)
-				if got.Error == "" {
-					require.JSONEq(s, string(want.Result), string(got.Result), "%s, cut after %d bytes", name, end)
-				}
-			}
-		}
-	})
-}
-
 // halve ends a response cleanly in its middle.
 func halve(w http.ResponseWriter, r *http.Request, node http.Handler) {
 	whole := httptest.NewRecorder()
@@ -157,18 +125,6 @@ func halve(w http.ResponseWriter, r *http.Request, node http.Handler) {
 // halveFirstClaim applies halve to the next claim.
 func halveFirstClaim() fault {
 	return when(func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/claim") }, first(1, halve))
-}
-
-func TestAWorkerGetsAllEventsOfAClaimThatEndsEarly(t *testing.T) {
-	each(t, func(s *scene) {
-		s.fill(obj{"n": 0, "key": "a"}, obj{"n": 1, "key": "a"}, obj{"n": 2, "key": "a"}, obj{"n": 3, "key": "a"})
-		s.front.set(halveFirstClaim())
-		w := s.worker(s.log, with{"key": "/payload/key"})
-		for n := range 4 {
-			w.handle(n, "")
-		}
-		require.Greater(s, len(s.front.attempts("POST /consumers/"+s.name+"/claim")), 1)
-	})
 }
 
 func TestAResponseThatEndsEarlyDoesNotFoolTheGoClient(t *testing.T) {

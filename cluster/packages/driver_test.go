@@ -1,3 +1,5 @@
+//go:build long
+
 package packages
 
 import (
@@ -56,9 +58,6 @@ type response struct {
 
 // with has the options of a call.
 type with map[string]any
-
-// obj is a JSON object.
-type obj = map[string]any
 
 // exact is a number that the driver passes as a Decimal in Python. In TypeScript, an integer becomes a bigint.
 func exact(number string) obj { return obj{"$number": number} }

@@ -2,54 +2,13 @@ package acceptance
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/node/testenv"
 )
-
-// On a new cluster, the commands in docs/totals.md print the output below them, in this order.
-func TestCommandsOfTotals(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	testenv.SkipShort(t)
-	for _, program := range []string{"curl", "jq"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("no %s here, which the document uses", program)
-		}
-	}
-	text, err := os.ReadFile(repository + "/docs/totals.md")
-	require.NoError(t, err)
-	examples := example.FindAllStringSubmatch(string(text), -1)
-	require.Len(t, examples, strings.Count(string(text), "```sh"), "each command has its output")
-	_, afterSkip, _ := strings.Cut(string(text), `"skipped":[{`)
-	require.Contains(t, afterSkip, `"skipped":[]`, "the guide must lead from skipped events to a clean check")
-
-	here := t.TempDir()
-	program, err := os.Executable()
-	require.NoError(t, err)
-	require.NoError(t, os.Mkdir(filepath.Join(here, "bin"), 0o700))
-	require.NoError(t, os.Symlink(program, filepath.Join(here, "bin", "oncelog")))
-	ports := portsOfNewCluster(t)
-	environment := append(os.Environ(), ports.Replace("ONCELOG_TARGETS=http://127.0.0.1:8080"))
-	// A reader may follow both guides, so the schema in one must accept the events in the other.
-	guide, err := os.ReadFile(repository + "/docs/schemas.md")
-	require.NoError(t, err)
-	_, schema, _ := strings.Cut(string(guide), "```json\n")
-	schema, _, _ = strings.Cut(schema, "```")
-	r := do(t, schema, "schema", "set", "usage", "-", "--timeout=1m", ports.Replace("--targets=http://127.0.0.1:8080"))
-	require.Equal(t, cli.ExitGood, r.status, r.err)
-	require.NotContains(t, r.err, "warning")
-	for _, e := range examples {
-		requirePrinted(t, here, environment, ports.Replace(e[1]), e[2])
-	}
-}
 
 func TestAggregateAndFilters(t *testing.T) {
 	t.Parallel()

@@ -16,6 +16,9 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
+// savedFile is a TOML file that a document asks its reader to create.
+var savedFile = regexp.MustCompile("Save this as `([^`]+)`:\n\n```toml\n([^`]*)```")
+
 func saveDefinitions(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "definitions.toml")
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))

@@ -1,3 +1,5 @@
+//go:build long
+
 package acceptance
 
 import (
@@ -18,7 +20,7 @@ import (
 // Two exports of all events move one new event to their places, in turns. One place also has a file for each
 // minute of a month. The result is the ratio of their times.
 //
-//	go test ./cmd/oncelog/internal/acceptance -run '^$' -benchtime 8x -bench ExportAfterAMonth
+//	go test -tags long ./cmd/oncelog/internal/acceptance -run '^$' -benchtime 8x -bench ExportAfterAMonth
 func BenchmarkExportAfterAMonth(b *testing.B) {
 	const month = 31 * 24 * 60
 	timed := nodeWithEvents(b, month)
@@ -53,7 +55,7 @@ func BenchmarkExportAfterAMonth(b *testing.B) {
 // Two Parquet exports move one new event to their places, in turns. One place also has a file for each hour of
 // a year. The result is how much longer that export takes.
 //
-//	go test ./cmd/oncelog/internal/acceptance -run '^$' -benchtime 3x -bench ExportAfterAYear
+//	go test -tags long ./cmd/oncelog/internal/acceptance -run '^$' -benchtime 3x -bench ExportAfterAYear
 func BenchmarkExportAfterAYear(b *testing.B) {
 	const year = 365 * 24
 	timed := nodeWithEvents(b, year)

@@ -9,10 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // These are the files with the positions 4 to 7 in an [earlierExport].
@@ -134,20 +130,4 @@ func TestExportEraseNamesWhatItCannotErase(t *testing.T) {
 
 	requireErasure(t, dir+"/other", "--search=cyd", 1)
 	requireErasure(t, dir, "--search=cyd", 0, always...)
-}
-
-// An earlier erasure was killed while the subfolder's file had its hidden name.
-func TestExportEraseLeavesSubfoldersOfARemoteAlone(t *testing.T) {
-	t.Parallel()
-	testenv.Slow(t)
-	clitest.RequireRclone(t)
-	dir := earlierExport(t, "0.6.0")
-	lines, place := filesIn(t, dir)[secondLines], remotes["sftp"](t, dir)
-	others := map[string]string{"#old one/." + secondLines + ".new": lines, "a/b/copy.gz": lines, "a/users.json": "{}"}
-	putFiles(t, dir, others)
-	requireErasure(t, place, "--search=cyd", 1, "#old one/", "a/b/copy.gz")
-	require.Subset(t, filesIn(t, dir), others)
-
-	requireErasure(t, string(rclone.Remote(place).Join("#old one/")), "--search=cyd", 1)
-	require.Equal(t, "4 6 7", positionsIn(exportedText(t, dir+"/#old one")))
 }

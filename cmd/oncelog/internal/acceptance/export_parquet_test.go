@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,17 +35,6 @@ func parquetText(t *testing.T, dir string) string {
 	return string(text)
 }
 
-func exportBothFormats(t *testing.T, test func(*testing.T, *bucketExport)) {
-	for _, format := range []string{"jsonl", "parquet"} {
-		t.Run(format, func(t *testing.T) {
-			t.Parallel()
-			e := newBucketExport(t)
-			e.isParquet = format == "parquet"
-			test(t, e)
-		})
-	}
-}
-
 func TestAParquetExportReportsInexactValuesAndNewColumns(t *testing.T) {
 	t.Parallel()
 	node, _ := startNode(t)
@@ -60,49 +48,6 @@ func TestAParquetExportReportsInexactValuesAndNewColumns(t *testing.T) {
 	good(t, "", "publish", "--targets", node, "--topic", "a", `{"a":1,"b":1}`)
 	require.Regexp(t, `^.*earlier files lack the column c;.*\n.*no event of this run has the field c;.*\n$`,
 		do(t, "", append(export, "--column=c")...).err)
-}
-
-func TestTheTimerExportsParquetToServers(t *testing.T) {
-	t.Parallel()
-	settings, err := os.ReadFile(repository + "/cluster/deploy/debian/oncelog-export.default")
-	require.NoError(t, err)
-	flags := captured(t, `#FLAGS="(.*)"`, string(settings))[0]
-	for _, kind := range []string{"s3", "sftp"} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			e := newBucketExport(t)
-			flags := replaceWord(t, append(strings.Fields(flags), e.target), "s3:bucket/usage", remotes[kind](t, e.bucket))
-			onNewMachine := func() []string { return append(unitCommand(t, "oncelog-export.service", t.TempDir()), flags...) }
-			e.publish(2)
-			good(t, "", onNewMachine()...)
-			e.publish(2)
-			good(t, "", append(onNewMachine(), "--resume")...)
-			e.requireEachEventOnce(0, 0)
-			require.NotEmpty(t, parquetFiles(t, e.bucket))
-		})
-	}
-}
-
-func TestRewindingAParquetExport(t *testing.T) {
-	t.Parallel()
-	e := newBucketExport(t)
-	e.isParquet = true
-	e.publish(2)
-	e.succeed()
-	intact := len(parquetFiles(t, e.bucket))
-	e.publish(3)
-	backup := filepath.Join(t.TempDir(), "backup")
-	good(t, "", "backup", "save", backup, e.target)
-	good(t, "", "erase", "4", "--yes", e.target)
-	e.succeed()
-	e.requireEachEventOnce(4, 4)
-
-	e.restore(backup)
-	for _, path := range append(parquetFiles(t, e.bucket)[intact:], filepath.Join(e.dir, ".oncelog-export.state")) {
-		require.NoError(t, os.Remove(path))
-	}
-	e.succeed("--resume")
-	e.requireEachEventOnce(0, 0)
 }
 
 func TestOnlyTheCommandLinksParquet(t *testing.T) {

@@ -1,0 +1,24 @@
+//go:build long
+
+package packages
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+func TestAServiceStartsAfterItsMeterHasChanged(t *testing.T) {
+	each(t, func(s *scene) {
+		original := with{"topics": s.name, "sum": "usd"}
+		s.log.call("create_meter", s.name, original).ok()
+		change := oncelog.MeterChange{Topics: []string{s.name, s.name + ".batch"}, Where: []string{"!free"}, Aliases: []string{"usd=cost"}}
+		_, err := s.nodes.log.ChangeMeter(s.Context(), s.name, change)
+		require.NoError(s, err)
+		s.log.call("create_meter", s.name, original).ok()
+		s.fill(obj{"usd": 1}, obj{"usd": 9, "cost": 2}, obj{"usd": 4, "free": true})
+		s.log.call("meter_totals", s.name).returns(`{"rows":[{"count":2,"sum":{"usd":"3"}}]}`)
+	})
+}

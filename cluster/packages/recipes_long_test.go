@@ -1,0 +1,51 @@
+//go:build long
+
+package packages
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+)
+
+func document(t *testing.T, path string) string {
+	t.Helper()
+	page, err := os.ReadFile(root + "/" + path)
+	require.NoError(t, err)
+	return string(page)
+}
+
+// createMeters runs the commands of a page that create meters.
+func createMeters(t *testing.T, n nodes, page string) {
+	t.Helper()
+	commands := regexp.MustCompile("bin/oncelog (meter create [^`\n]*)").FindAllStringSubmatch(page, -1)
+	require.NotEmpty(t, commands)
+	for _, command := range commands {
+		line := strings.TrimSuffix(command[1], " 2>/dev/null")
+		run(t, "", environment(n.targets()), append([]string{nodetest.Program(t)}, strings.Fields(line)...)...)
+	}
+}
+
+// The recipes' meters would count the events of other tests, so they get their own node.
+func TestRecipes(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	createMeters(t, n, document(t, "docs/meters.md")+document(t, "docs/balances.md"))
+	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
+	run(t, "", environment(n.targets()), program(t, "node"), "testdata/recipes_test.mjs")
+}
+
+// These recipes change the guide's wallet, and need a retention rule, so they get another node.
+func TestRecipesForARunningBalance(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	run(t, "", environment(n.targets(), binary(t)), python, "testdata/changes_test.py", program(t, "node"))
+}

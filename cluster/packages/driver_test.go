@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // driver is a process that makes calls with one of the clients. It reads a request per line, works
@@ -292,7 +293,5 @@ func (s *scene) client(timeout time.Duration) object {
 // await polls a condition.
 func (s *scene) await(what string, condition func() bool) {
 	s.Helper()
-	for begun := time.Now(); !condition(); time.Sleep(20 * time.Millisecond) {
-		require.Less(s, time.Since(begun), patience, what)
-	}
+	testenv.Eventually(s.T, condition, patience, 20*time.Millisecond, what)
 }

@@ -66,13 +66,6 @@ func (l *writtenLog) awaitFenced(t *testing.T) {
 	}))
 }
 
-// awaitLeader waits for a leader. A log that wrongly accepts events needs one first.
-func (l *writtenLog) awaitLeader(t *testing.T) {
-	t.Helper()
-	_, err := l.Leader(t.Context())
-	require.NoError(t, err)
-}
-
 // awaitStored waits until each running node has acknowledged an event.
 func (l *writtenLog) awaitStored(t *testing.T, id string, held *ledger) {
 	t.Helper()
@@ -100,7 +93,7 @@ func TestAForgottenDrillNeverStopsProduction(t *testing.T) {
 		if round == 0 {
 			// The hardest case: the drill is first, and production has no events that the drill lacks.
 			drill.start(t, nil, drill.Nodes())
-			drill.awaitLeader(t)
+			rig.Leader(t, drill.Cluster)          // without one, no log could accept events
 			sleep.For(t.Context(), 3*time.Second) // it would be accepting events by now
 			machines = machines[1:]
 		}
@@ -140,7 +133,7 @@ func TestOldMachinesStayFencedWhileANodeCopies(t *testing.T) {
 	old.keepPublishing(t)
 	old.start(t, nil, old.Nodes())
 	old.awaitFenced(t)
-	old.awaitLeader(t)
+	rig.Leader(t, old.Cluster) // without one, no log could accept events
 
 	own, err := rig.Identity(first)
 	require.NoError(t, err)
@@ -158,7 +151,7 @@ func TestOldMachinesStayFencedWhileANodeCopies(t *testing.T) {
 	// After this, the old machines only hear from the node that copies.
 	require.NoError(t, errors.Join(first.Kill(), old.Kill()))
 	old.start(t, nil, old.Nodes())
-	old.awaitLeader(t)
+	rig.Leader(t, old.Cluster) // without one, no log could accept events
 	sleep.For(ctx, 3*time.Second)
 	old.awaitFenced(t)
 	require.Zero(t, old.acknowledged.Load())

@@ -1,8 +1,6 @@
 package scenarios
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"testing"
 
@@ -18,14 +16,7 @@ import (
 // they have in common is the given one.
 func awaitRecord(t *testing.T, c *cluster.Cluster, common raftfsm.Kind) {
 	t.Helper()
-	require.NoError(t, c.Await(t.Context(), "the log to record all members", func(context.Context) error {
-		for _, n := range c.Nodes() {
-			if said, err := rig.CountLogged(n, fmt.Sprintf("members=%d common=%d", len(c.Nodes()), common)); err != nil || said > 0 {
-				return err
-			}
-		}
-		return errors.New("no leader has logged it")
-	}))
+	awaitSaid(t, c, fmt.Sprintf("members=%d common=%d", len(c.Nodes()), common), c.Nodes())
 }
 
 // restartOnly kills all nodes, and starts some of them again.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -70,26 +71,25 @@ func TestTheEstimateFollowsTheLog(t *testing.T) {
 // that ignores the pause is rejected, and costs an additional entry.
 func TestAFailureAndTheNextClaimAreOneEntry(t *testing.T) {
 	t.Parallel()
-	k := newKeeper(t)
-	k.publish(slices.Repeat([]string{"order"}, 10)...)
-	k.put(oncelog.ConsumerSettings{})
-	ack := &oncelog.Ack{Failed: []oncelog.Failure{{ID: 1}}}
-	ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 1})
-	const quiet = 1100 * time.Millisecond // longer than the first pause
-	k.clock, k.seen = k.clock+uint64(quiet.Milliseconds()), k.seen.Add(-quiet)
-	var entries [][]raftfsm.Operation
-	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-		// On a busy machine, the claim may also be renewed, in entries of their own.
-		if slices.ContainsFunc(operations, func(o raftfsm.Operation) bool { return o.Code == raftfsm.TakeLanes }) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newKeeper(t)
+		k.publish(slices.Repeat([]string{"order"}, 10)...)
+		k.put(oncelog.ConsumerSettings{})
+		ack := &oncelog.Ack{Failed: []oncelog.Failure{{ID: 1}}}
+		ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 1})
+		const quiet = 1100 * time.Millisecond // longer than the first pause
+		k.clock, k.seen = k.clock+uint64(quiet.Milliseconds()), k.seen.Add(-quiet)
+		var entries [][]raftfsm.Operation
+		k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 			entries = append(entries, operations)
+			return k.operate(ctx, operations...)
 		}
-		return k.operate(ctx, operations...)
-	}
-	_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
-	require.NotEmpty(t, ids, "those of other lanes")
-	require.NotContains(t, ids, uint64(1))
-	require.Len(t, entries, 1)
-	require.Len(t, entries[0], 2, "the failure and the claim")
+		_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
+		require.NotEmpty(t, ids, "those of other lanes")
+		require.NotContains(t, ids, uint64(1))
+		require.Len(t, entries, 1)
+		require.Len(t, entries[0], 2, "the failure and the claim")
+	})
 }
 
 // Some programs create a consumer with a new name at each start, and remove it later. This must not

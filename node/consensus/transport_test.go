@@ -22,6 +22,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.SetParallel(8)
+	testenv.CollectLessOften()
 	goleak.VerifyTestMain(m)
 }
 

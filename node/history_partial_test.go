@@ -57,7 +57,7 @@ type comparison struct {
 func TestAPartialHistoryHasTheFiguresOfTheCompleteOne(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range uint64(testenv.Cases(4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			b, clock := startBooks(t)

@@ -40,7 +40,7 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 	}
 	awaitMeter(t, c.n, late.Name)
 
-	for range 100 {
+	for range testenv.Cases(100) {
 		m := pick(r, early, late)
 		q := randomRegrouping(r, &m)
 		if r.IntN(4) == 0 {

@@ -126,7 +126,7 @@ func TestRegroupedMetersEqualScansEvenAfterRetention(t *testing.T) {
 	}
 
 	scanned := make(map[string]string)
-	for range 200 {
+	for range testenv.Cases(200) {
 		m := pick(r, meters...)
 		q := randomRegrouping(r, &m)
 		read := "GET /meters/" + m.Name + "/totals?" + q.Encode()
@@ -173,7 +173,7 @@ func TestRegroupedHoldsEqualAScanOfTheirEstimates(t *testing.T) {
 	require.NoError(t, err)
 
 	nameOf := func(row *oncelog.Row) string { return fmt.Sprint(row.WindowText(), row.By) }
-	for range 100 {
+	for range testenv.Cases(100) {
 		q := oncelog.MeterQuery{
 			By: someFields(r), Distinct: someFields(r), Window: pick(r, "day", "week", "month"), Held: true, Empty: r.IntN(2) == 0,
 			Where: pick(r, nil, []string{"customer=c1"}, []string{"model=m0"}, []string{"user=u1", "user=u2", "user=u3"}),

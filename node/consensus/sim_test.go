@@ -54,7 +54,7 @@ func TestSimulatedElections(t *testing.T) {
 }
 
 // simElections is the number of times that a simulation loses its leader.
-const simElections = 20
+var simElections = testenv.Cases(20)
 
 func simulate(t *testing.T, timing Timing, fault simFault) {
 	w := newSimWorld(t, timing, simLatency)

@@ -29,7 +29,7 @@ func TestSimulatedElectionsAfterDamage(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("ONCELOG_SEED"), 10, 64)
 	count, err := strconv.ParseUint(os.Getenv("ONCELOG_SEEDS"), 10, 64)
 	if err != nil {
-		count = 40
+		count = uint64(testenv.Cases(40))
 	}
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {

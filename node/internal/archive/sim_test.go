@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 func TestSimulatedWeeks(t *testing.T) {
 	testenv.SkipShort(t)
 	seeds, _ := strconv.Atoi(os.Getenv("ONCELOG_SEEDS"))
-	for seed := range cmp.Or(seeds, 6) {
+	for seed := range cmp.Or(seeds, testenv.Cases(6)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

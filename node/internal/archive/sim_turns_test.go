@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // This file moves a node between hosts, with real copiers. It also runs in earlier releases (see testdata/record), and
@@ -62,7 +64,7 @@ func histories() []string {
 	}
 	seeds, _ := strconv.Atoi(os.Getenv("ONCELOG_SEEDS"))
 	const letters = "eeecwsmmECuuibbbbfxno"
-	for seed := range cmp.Or(seeds, 100) {
+	for seed := range cmp.Or(seeds, testenv.Cases(100)) {
 		all = append(all, randomMoves(seed, letters))
 		if seed%4 == 0 {
 			all = append(all, randomMoves(seed, letters+"ddddkl"), randomMoves(seed, "eeecwsmuuLbbfooodDtT"))

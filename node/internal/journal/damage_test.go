@@ -65,7 +65,7 @@ func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 	whole := c.file()
 	bits := rand.New(rand.NewPCG(1, 1)).Perm(8 * len(whole))
 	if os.Getenv("ONCELOG_DAMAGE") != "all" {
-		bits = bits[:3000]
+		bits = bits[:testenv.Cases(3000)]
 	}
 	harmless := 0
 	for _, bit := range bits {

@@ -173,7 +173,7 @@ func TestPowerLossAtEachStep(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	seen := make(map[string]bool)
-	for seed := range uint64(6) {
+	for seed := range uint64(max(3, testenv.Cases(6))) { // three seeds reach each step that is required below
 		s := newSimulation(t, seed)
 		failPower := func(step string) {
 			seen[s.operation+": "+step] = true
@@ -216,7 +216,7 @@ func TestAFailedStepLosesNothing(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	broken := errors.New("input/output error")
-	for seed := range uint64(300) {
+	for seed := range uint64(testenv.Cases(300)) {
 		s := newSimulation(t, seed)
 		left, failed := 1+s.random.IntN(120), ""
 		s.before = func(step string) error {

@@ -19,7 +19,7 @@ const seedsVariable = "ONCELOG_SEEDS"
 // simulate runs a story with many seeds. It begins with a log of three nodes that accepts events.
 func simulate(t *testing.T, story func(w *world, first *simLog)) {
 	t.Helper()
-	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv(seedsVariable), "20"), 10, 64)
+	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv(seedsVariable), strconv.Itoa(testenv.Cases(20))), 10, 64)
 	require.NoError(t, err, seedsVariable)
 	for seed := range seeds {
 		w := newWorld(t, seed)

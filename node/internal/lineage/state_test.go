@@ -140,3 +140,23 @@ func TestAFollowerOnlyOpensByItselfUnderAnEarlierVersion(t *testing.T) {
 	n.run(tick, func() { n.Hear(n.now, n.input.Self.Log, Peer{ID: n.peer}) })
 	require.True(t, n.IsOpen())
 }
+
+// Someone may replace a log while it has no leader, even if one of its nodes keeps running.
+func TestALogWithoutALeaderStartsAgain(t *testing.T) {
+	var s State
+	now, self := time.Now(), uuid.New()
+	in := Input{Self: Report{Log: uuid.New(), Led: true, Current: true}, Leader: self, Voters: []uuid.UUID{self}, Looked: true}
+	in.Self.Node.ID = self
+	isOpenAfter := func(d time.Duration) bool {
+		for range d / time.Second {
+			now = now.Add(time.Second)
+			s.Step(now, in)
+		}
+		return s.IsOpen()
+	}
+	require.True(t, isOpenAfter(2*OpenDelay))
+
+	in.Leader, in.Self.Led, in.Self.Current = uuid.Nil, false, false
+	require.True(t, isOpenAfter(leaderless), "an ordinary election closes no log")
+	require.False(t, isOpenAfter(time.Second))
+}

@@ -18,14 +18,13 @@ import (
 	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
-// linesRule goes by the number of events, because a clock that was ahead would keep them young.
-var linesRule = oncelog.RetentionRule{Topic: "lines", MaxEvents: 2000, KeepKeys: oncelog.MinKeepKeys}
+// linesRule also gets a MaxEvents. It goes by the number of events, because a clock that was ahead would keep them young.
+var linesRule = oncelog.RetentionRule{Topic: "lines", KeepKeys: oncelog.MinKeepKeys}
 
 const (
-	// A new chunk is due every chunkInterval, which fills an era in about a minute. Tiny eras only need a few lines.
-	chunkLines    = 50
-	fewLines      = 3
-	chunkInterval = 250 * time.Millisecond
+	// At full size, the chunks fill an era in about a minute. Tiny eras only need a few lines.
+	chunkLines = 50
+	fewLines   = 3
 	// openChunks limits the requests in progress, so that a slow cluster can recover.
 	openChunks = 8
 	// linesAge is more than any clock is off, so the lines are never too far ahead.
@@ -49,7 +48,9 @@ type shipper struct {
 }
 
 func (s *shipper) run(ctx context.Context) {
-	s.insist(ctx, func(ctx context.Context, n *cluster.Node) error { return n.Client().SetRetention(ctx, linesRule) })
+	rule, chunkInterval := linesRule, s.size.chunkInterval
+	rule.MaxEvents = s.size.keptLines
+	s.insist(ctx, func(ctx context.Context, n *cluster.Node) error { return n.Client().SetRetention(ctx, rule) })
 	size := chunkLines
 	if s.hasTinyEras {
 		size = 2 * fewLines
@@ -109,7 +110,7 @@ func (s *shipper) send(ctx context.Context, n *cluster.Node, chunk, lines int, c
 }
 
 func (s *shipper) watchHorizon(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, chunkInterval)
+	ctx, cancel := context.WithTimeout(ctx, s.size.chunkInterval)
 	defer cancel()
 	n := s.node()
 	stats, _ := n.Client().Stats(ctx, oncelog.Linearizable)

@@ -26,7 +26,6 @@ type simulatedFault struct {
 
 var (
 	crashFault = simulatedFault{"crash", (*simulation).crash, isRunning}
-	clockFault = simulatedFault{"wrong clock", (*simulation).setClock, nil}
 
 	// nodeFaults can also hit a node that is alone.
 	nodeFaults = []simulatedFault{
@@ -34,7 +33,8 @@ var (
 		{"crash and start", (*simulation).crashAndStart, isRunning},
 		{"stop", (*simulation).stop, isRunning},
 		{"machine vanishes", (*simulation).vanish, isRunning},
-		clockFault,
+		{"wrong clock", (*simulation).setClock, nil},
+		{"all clocks jump", (*simulation).advanceAllClocks, nil},
 		{"replies to clients lost", (*simulation).loseClientsReplies, isRunning},
 	}
 	networkFaults = []simulatedFault{
@@ -124,6 +124,16 @@ func (s *simulation) setClock(n *cluster.Node) {
 	offset := rig.Between(s.random, -most, most)
 	s.note("  by %s", offset)
 	s.clocks[n.Name()].Store(int64(offset))
+	s.aging.hasWrongClocks = true
+}
+
+// advanceAllClocks is a wrong time server, which even a majority of the clocks follows.
+func (s *simulation) advanceAllClocks(*cluster.Node) {
+	jump := rig.Between(s.random, time.Second, 5*time.Minute)
+	s.note("  by %s", jump)
+	for _, offset := range s.clocks {
+		offset.Add(int64(jump))
+	}
 	s.aging.hasWrongClocks = true
 }
 

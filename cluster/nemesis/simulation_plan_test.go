@@ -22,6 +22,8 @@ type plan struct {
 	faults   []simulatedFault
 	// foundingFaults strike before the cluster exists, and each of the rounds has one fault under load.
 	foundingFaults, rounds int
+	// calm is how long the clients run before the first round.
+	calm time.Duration
 	// snapshotBytes is 0 for the default. With sendsCopies, a leader keeps no entries for an absent member.
 	snapshotBytes int64
 	sendsCopies   bool
@@ -33,12 +35,18 @@ type plan struct {
 var smallSize = sizes{
 	pause: 3 * time.Second, restorePause: 20 * time.Second,
 	spenders: 4, holders: 4, payers: 3, racers: 2, loaders: 2, jobAllowance: 14,
+	chunkInterval: 2 * time.Second, keptLines: 50,
 }
 
 // plainPlan is for a test that causes its own faults.
 func plainPlan(t *testing.T, features ...string) plan {
 	t.Helper()
 	return plan{seed: rig.Seed(t), nodes: 3, features: features, size: smallSize}
+}
+
+// worstFaults has the fault that threatens a feature most. Chance alone would rarely bring the two together.
+var worstFaults = map[string]string{
+	"retention": "all clocks jump", "keys": "wrong clock", "rates": "wrong clock", "holds": "handover", "backups": "replace",
 }
 
 func randomPlan(seed uint64) plan {
@@ -65,11 +73,14 @@ func randomPlan(seed uint64) plan {
 		p.foundingFaults = 0
 	}
 	p.faults = pick(random, 3+random.IntN(5), possible)
-	if main.takesMinutes {
-		p.rounds = 200
-		if random.IntN(3) > 0 {
-			p.faults = append(p.faults, clockFault)
-		}
+	if main.actsAfter > 0 {
+		p.calm = main.actsAfter
+		p.rounds = 120
+		p.features = p.features[:1] // other clients would spend these minutes without any fault
+	}
+	worst := slices.IndexFunc(possible, func(f simulatedFault) bool { return f.name == worstFaults[main.name] })
+	if worst >= 0 && random.IntN(4) > 0 {
+		p.faults = append(p.faults, possible[worst])
 	}
 	return p
 }
@@ -98,5 +109,5 @@ func (p plan) configure(c *node.Config, random *rand.Rand) {
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(p.features, ", "))
+	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(append([]string{"events"}, p.features...), ", "))
 }

@@ -38,7 +38,7 @@ func TestSimulation(t *testing.T) {
 	isLong := testenv.Simulate(t, 3, func(t *testing.T, seed uint64) {
 		p := randomPlan(seed)
 		if os.Getenv(rig.MinutesVariable) == "" {
-			p.rounds = shortRounds
+			p.rounds, p.calm = shortRounds, 0
 		}
 		s := newSimulation(t, p)
 		s.found()
@@ -172,6 +172,7 @@ func (s *simulation) storm(ctx context.Context) {
 	defer stop()
 	s.requests.Go(func() { s.readAfterElections(reading) })
 
+	time.Sleep(s.plan.calm)
 	for range s.plan.rounds {
 		victim := s.awaitVictim()
 		s.strike(oneOf(s.random, s.plan.faults...), victim)

@@ -56,12 +56,16 @@ type sizes struct {
 	spenders, holders, payers, racers, loaders int
 	// jobAllowance is the limit that the holders race for.
 	jobAllowance int
+	// The shipper sends a new chunk every chunkInterval, and retention keeps keptLines of its events.
+	chunkInterval time.Duration
+	keptLines     uint64
 }
 
 // fullSize keeps real nodes busy.
 var fullSize = sizes{
 	pause: 50 * time.Millisecond, restorePause: time.Second,
 	spenders: spenders, holders: holders, payers: payers, racers: racers, loaders: loaders, jobAllowance: 35,
+	chunkInterval: 250 * time.Millisecond, keptLines: 2000,
 }
 
 func newTraffic(nodes []*cluster.Node, seed uint64, size sizes) *traffic {

@@ -67,8 +67,8 @@ type feature struct {
 	name string
 	// needs names the features whose events it uses.
 	needs []string
-	// takesMinutes means that something must become old before the feature acts.
-	takesMinutes bool
+	// actsAfter is about how long its events must age before the feature does anything.
+	actsAfter time.Duration
 	// configure runs before the nodes start, and start before the clients do.
 	configure, start step
 	// run sends requests until its context ends.
@@ -90,8 +90,8 @@ func (w *workload) allFeatures() []feature {
 		{name: "index", needs: []string{"balances"}, configure: indexEveryOtherNode, run: w.lookups.run},
 		{name: "columns", configure: giveColumnsToTwoNodes, run: w.reports.run},
 		{name: "rates", run: w.rates.run, check: w.rates.requireWithinLimits},
-		{name: "keys", takesMinutes: true, run: w.shipper.run, finish: w.shipper.finish},
-		{name: "retention", takesMinutes: true, start: w.aging.start, run: w.aging.run, finish: w.aging.finish},
+		{name: "keys", actsAfter: 2 * time.Minute, run: w.shipper.run, finish: w.shipper.finish},
+		{name: "retention", actsAfter: agingRule.MaxAge, start: w.aging.start, run: w.aging.run, finish: w.aging.finish},
 		{name: "workers", start: w.team.start, run: w.team.run, check: w.team.requireDone},
 		{name: "bulk", run: func(ctx context.Context) { w.traffic.loadInBursts(ctx, w.shipper.name+1) }},
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},

@@ -16,8 +16,7 @@ var bugsFile string
 // bug is an entry of bugs.toml, which describes the fields.
 type bug struct {
 	Name, File, Old, New string
-	NeedsDisks           bool   `toml:"needs-disks"`
-	CoveredBy            string `toml:"covered-by"`
+	NeedsDisks           bool `toml:"needs-disks"`
 }
 
 func allBugs() ([]bug, error) {

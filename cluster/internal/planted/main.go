@@ -39,7 +39,7 @@ func run(ctx context.Context, out io.Writer, only string) error {
 	if len(bugs) == 0 {
 		return fmt.Errorf("no name in cluster/internal/planted/bugs.toml matches %q", only)
 	}
-	found, unexpected := 0, 0
+	found := 0
 	for _, b := range bugs {
 		_, _ = fmt.Fprintf(out, "%-56s", b.Name)
 		r, err := hunt(ctx, b)
@@ -47,18 +47,13 @@ func run(ctx context.Context, out io.Writer, only string) error {
 			return fmt.Errorf("%s: %w", b.Name, err)
 		}
 		_, _ = fmt.Fprintln(out, r)
-		switch {
-		case r.isFound:
+		if r.isFound {
 			found++
-		case b.CoveredBy == "":
-			unexpected++
-		default:
-			_, _ = fmt.Fprintf(out, "    as expected: it takes %s\n", b.CoveredBy)
 		}
 	}
 	_, _ = fmt.Fprintf(out, "Found %d of %d bugs. The output of each run is in %s.\n", found, len(bugs), outputDir)
-	if unexpected > 0 {
-		return errors.New("the simulations have missed a bug that they should find")
+	if found < len(bugs) {
+		return errors.New("the simulations have missed a bug")
 	}
 	return nil
 }

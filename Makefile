@@ -135,7 +135,8 @@ test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6
 test-long: ALONE = ^(TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays)$$
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
-		-skip '$(ALONE)' ./cluster/scenarios ./cluster/packages ./cmd/oncelog/internal/acceptance ./node $(sort $(dir $(FILES)))
+		-skip '$(ALONE)' ./cluster/scenarios ./cluster/page ./cluster/packages ./cmd/oncelog/internal/acceptance ./node \
+		$(sort $(dir $(FILES)))
 	@TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -run '$(ALONE)' ./cmd/oncelog/internal/acceptance
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 

@@ -45,7 +45,7 @@ func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
 	testenv.Slow(t)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "oncelog.toml")
-	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\nraft-profile = 'slow'\n"), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\n"), 0o600))
 	p := startSession(t, "--data-dir", dir, "--config", config)
 	p.enter("slow leader", "no handover.*disable-slow-handover")
 	status := p.enter("status", `, slow(?s:.*)the load is off`)

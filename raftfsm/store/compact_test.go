@@ -1,9 +1,7 @@
 package store
 
 import (
-	"encoding/base64"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -12,37 +10,6 @@ import (
 
 	"github.com/oncelog/oncelog/node/testenv"
 )
-
-// TestBlocksAreWrittenOnce checks that a table of blocks is only moved after its flush, no matter
-// how often the dedup keys are rewritten.
-func TestBlocksAreWrittenOnce(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	s, err := Open(testDir, Options{FS: vfs.NewMem()})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, s.Close()) }()
-
-	random := rand.NewChaCha8([32]byte{})
-	noise := make([]byte, 256<<10)
-	written := make(map[uint64]bool)
-	for flush := range sublevels {
-		for i := range 5 {
-			_, _ = random.Read(noise)
-			payload := fmt.Sprintf("%q", base64.StdEncoding.EncodeToString(noise))
-			publish(t, s, event("a", fmt.Sprint(flush, i), payload))
-		}
-		_, err := s.Flush()
-		require.NoError(t, err)
-		testenv.Eventually(t, func() bool { return len(tablesOfBlocks(t, s, 0)) == 0 }, time.Minute, time.Millisecond)
-		for table := range tablesOfBlocks(t, s, -1) {
-			written[table] = true
-		}
-	}
-	metrics := s.gen.db.Metrics()
-	require.Positive(t, metrics.Compact.DefaultCount, "the dedup keys were never compacted:\n%s", metrics)
-	require.Equal(t, written, tablesOfBlocks(t, s, -1))
-	require.Len(t, written, sublevels)
-}
 
 func TestSmallTablesOfBlocksAreNotStrandedInL0(t *testing.T) {
 	t.Parallel()

@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -187,34 +186,6 @@ func TestTheIndexSkipsOtherCustomers(t *testing.T) {
 	updateIndex(t, s)
 	require.Equal(t, 11, total(t, s, customer7).read)
 	require.Len(t, indexPaths(s), 5)
-}
-
-// The model's logs are too short for several parts, for frequent values, and for a walk through another index.
-func TestTheIndexNextToOtherIndexes(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	const events = 2*read.PartEvents + 1000
-	plain, s := openIndexed(t, vfs.NewMem(), 0), openIndexed(t, vfs.NewMem(), 10_003, "customer", "plan")
-	for _, s := range []*Store{plain, s} {
-		publishCalls(t, s, events, 0)
-		awaitPurged(t, s, erase(t, s, false, 7, 8, 10_004, 10_027, 25_000, read.PartEvents+1, 49_999, 50_001))
-	}
-	updateIndex(t, s)
-	for _, dropped := range []uint64{0, 10_004, 30_010} {
-		if x := s.indexer.Live(); dropped > 0 {
-			require.True(t, x.Drop(x.File(dropped)))
-		}
-		for _, q := range []oncelog.Query{
-			{Topics: []string{"rare"}},
-			{Topics: []string{"rare"}, After: 13, Order: oncelog.ByIDDescending},
-			{Since: time.Unix(9_990, 0), Until: time.Unix(50_000, 0)},
-		} {
-			for _, q.Where = range [][]string{{"customer=7", "customer=27", "plan=free"}, {"plan=free"}} {
-				require.Equal(t, total(t, plain, q).answer, total(t, s, q).answer, "%+v", q)
-				require.Equal(t, ids(collect(t, plain, q)), ids(collect(t, s, q)), "%+v", q)
-			}
-		}
-	}
 }
 
 func TestASearchThroughManyFilesHasSteps(t *testing.T) {

@@ -50,7 +50,7 @@ func TestFileNamesTellHelpersBenchmarksAndLongTestsApart(t *testing.T) {
 		require.NotEmpty(t, more, dir)
 		files = append(files, more...)
 	}
-	helper := regexp.MustCompile(`^(scenarios/helper_|nemesis/(faults_|clients_|traffic_|nemesis_))`)
+	helper := regexp.MustCompile(`^(scenarios/helper_|nemesis/(faults_|clients_|traffic_|nemesis_|simulation_\w+_test))`)
 	for _, file := range files {
 		source := sourceOf(t, file)
 		if strings.HasPrefix(source, "// Package ") {

@@ -29,8 +29,8 @@ type Node struct {
 	client *client.Client
 	report func(Failure)
 
-	// turn is a lock that keeps a node from being started or signaled while it starts. A start can wait for the
-	// network, so a mutex would stop the time inside synctest.Test.
+	// turn is a lock that is held during a start, and taken before mu. A start can wait for the network, so
+	// a mutex would stop the time inside synctest.Test.
 	turn chan struct{}
 
 	// mu guards the fields below.
@@ -149,6 +149,8 @@ func (n *Node) PID() int {
 // Runs returns how many times the node was started. Unlike a process id, this number is never
 // reused.
 func (n *Node) Runs() int {
+	n.takeTurn() // a run that is starting may already respond
+	defer n.endTurn()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.runs
@@ -191,31 +193,26 @@ func endOf(l *nodeRun) error {
 func (n *Node) Start() error {
 	n.takeTurn()
 	defer n.endTurn()
-	if err := n.countRun(); err != nil {
-		return err
+	if n.running() {
+		return fmt.Errorf("%s: %w", n.spec.Name, ErrRunning)
 	}
 	run, err := n.start(n.spec)
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	if err != nil {
-		n.runs--
 		return fmt.Errorf("start %s: %w", n.spec.Name, err)
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.current = run
+	n.runs++
 	n.paused = false
 	go n.watch(n.current)
 	return nil
 }
 
-// countRun counts a run before it can respond, so that [Node.Runs] tells a client which run has responded.
-func (n *Node) countRun() error {
+func (n *Node) running() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.current.running() {
-		return fmt.Errorf("%s: %w", n.spec.Name, ErrRunning)
-	}
-	n.runs++
-	return nil
+	return n.current.running()
 }
 
 // watch waits until a run ends. If this package didn't end it, watch reports the failure.

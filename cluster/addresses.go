@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 )
 
 // Addresses are a node's listen addresses, each host:port.
@@ -108,12 +109,17 @@ func (f *freePorts) own() (err error) {
 
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// simulatedAddresses gives the API privileged ports, which no real node uses. A client that bypasses the simulated
-// network then fails, instead of reaching another cluster.
+// simulatedClusters counts the clusters on simulated networks.
+var simulatedClusters atomic.Uint32
+
+// simulatedAddresses gives each cluster its own IP address, and its API ports that no real node uses. A client on the
+// wrong network then fails, instead of reaching another cluster.
 func simulatedAddresses(nodes int) []Addresses {
+	number := simulatedClusters.Add(1)
+	at := func(port int) string { return fmt.Sprintf("127.%d.%d.1:%d", byte(number>>8), byte(number), port) }
 	addrs := make([]Addresses, nodes)
 	for i := range addrs {
-		addrs[i] = Addresses{HTTP: local(291 + i), Raft: local(7000 + i), Gossip: local(7946 + i)}
+		addrs[i] = Addresses{HTTP: at(291 + i), Raft: at(7000 + i), Gossip: at(7946 + i)}
 	}
 	return addrs
 }

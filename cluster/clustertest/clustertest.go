@@ -66,7 +66,8 @@ func (c *Cluster) start(nodes *cluster.Cluster) {
 	c.must(nodes.Start(c.ctx))
 }
 
-// Client returns a new client for all nodes. It's closed when the test ends.
+// Client returns a new client for all nodes. It's closed when the test ends. Inside synctest.Test, an HTTP client
+// that you pass must connect with [Cluster.DialContext].
 func (c *Cluster) Client(options ...client.Option) *client.Client {
 	c.t.Helper()
 	all, err := c.nodes.Client(options...)

@@ -282,6 +282,15 @@ func TestOwnClientsReachTheNodesWithAndWithoutSynctest(t *testing.T) {
 	synctest.Test(t, test)
 }
 
+func TestAClientInsideSynctestOnlyReachesItsOwnCluster(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		own, other := start(t, clustertest.WithNodes(1)), start(t, clustertest.WithNodes(1))
+		_, err := own.HTTPClient().Get(other.URLs()[0])
+		require.ErrorContains(t, err, "connection refused")
+	})
+}
+
 func TestTheProgramHasNoSimulatedNetwork(t *testing.T) {
 	t.Parallel()
 	packages, err := exec.CommandContext(t.Context(), "go", "list", "-pgo=off", "-deps", "../../cmd/oncelog").Output()

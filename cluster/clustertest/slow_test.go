@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/clustertest"
+	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -16,6 +17,15 @@ func timeToPublish(t *testing.T, n *clustertest.Node) time.Duration {
 	begun := time.Now()
 	requirePosition(t, n.Client(), "a", 1)
 	return time.Since(begun)
+}
+
+func TestSlowDelaysRealSocketsToo(t *testing.T) {
+	t.Parallel()
+	c := start(t, clustertest.WithConfig(func(c *node.Config) { c.RaftProfile = node.RaftSlow }))
+	slow := c.Leader()
+	requirePosition(t, c.Client(), "a", 1)
+	c.Slow(slow)
+	require.GreaterOrEqual(t, timeToPublish(t, slow), 100*time.Millisecond)
 }
 
 func TestASlowLeaderKeepsItsPlaceByDefault(t *testing.T) {

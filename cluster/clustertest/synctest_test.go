@@ -15,7 +15,7 @@ import (
 func TestEachFaultInsideSynctest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.Start(t)
+		c := clustertest.Start(t, clustertest.WithSlowHandover())
 		log, err := client.New(c.URLs(), client.WithHTTPClient(c.HTTPClient()))
 		if err != nil {
 			t.Fatal(err)
@@ -28,9 +28,14 @@ func TestEachFaultInsideSynctest(t *testing.T) {
 			return err
 		}
 
-		faults := []func(*clustertest.Node){c.Crash, c.Stop, c.Restart, c.Isolate, c.Slow}
+		faults := []func(*clustertest.Node){c.Slow, c.Crash, c.Stop, c.Restart, c.Isolate}
 		for i, fault := range faults {
-			fault(c.Leader())
+			former := c.Leader()
+			fault(former)
+			time.Sleep(10 * time.Second)
+			if c.Leader() == former {
+				t.Fatalf("%s still leads after fault %d", former, i)
+			}
 			if err := publish(i); err != nil {
 				t.Fatalf("after fault %d: %v", i, err)
 			}

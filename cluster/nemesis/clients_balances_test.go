@@ -215,7 +215,6 @@ func (w *wallets) requireBalanced(t *testing.T, c *cluster.Cluster) {
 		b := history.BookingOf(&r.Event)
 		log, customers[b.Customer] = append(log, r), b
 	}
-	require.NotEmpty(t, log)
 	for _, b := range customers {
 		require.NoError(t, c.Await(t.Context(), "the balance of "+b.Customer, func(ctx context.Context) error {
 			return poll.Each(c.Alive(), func(n *cluster.Node) error { return w.look(ctx, n, history.WalletMeter.Name, b) })

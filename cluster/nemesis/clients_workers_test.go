@@ -40,8 +40,9 @@ var (
 type team struct {
 	*asker
 	cluster *cluster.Cluster
-	// streamed has the positions that the stream has delivered.
-	streamed []uint64
+	// streamed has the positions that the stream has delivered. Only read it after stopStream.
+	streamed   []uint64
+	stopStream func()
 
 	// guard guards the fields below. begun and done have the first such time of each task, by its position.
 	guard       sync.Mutex
@@ -57,12 +58,19 @@ func (m *team) start(t *testing.T, c *cluster.Cluster) {
 		_, err := c.Nodes()[0].Client().Consumer(ctx, teamName, teamSettings)
 		return err
 	}))
+	ctx, cancel := context.WithCancel(t.Context())
+	var following sync.WaitGroup
+	following.Go(func() { m.follow(ctx) })
+	m.stopStream = func() {
+		cancel()
+		following.Wait()
+	}
+	t.Cleanup(m.stopStream)
 }
 
 func (m *team) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { m.follow(ctx) })
 	for i := range teamSize {
 		running.Go(func() {
 			for random := m.traffic.asker(m.name + 1 + i).random; ctx.Err() == nil; {
@@ -155,19 +163,19 @@ func (m *team) follow(ctx context.Context) {
 func (m *team) requireDone(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	m.drain(t, c)
-	streamed, previous := m.streamed, make(map[string]uint64)
+	time.Sleep(5 * time.Second) // the stream may be between two attempts to connect
+	m.stopStream()
+	var positions []uint64
+	previous := make(map[string]uint64)
 	for r, err := range c.Alive()[0].Client().Events(t.Context(), allTasks, oncelog.Linearizable) {
 		require.NoError(t, err)
 		require.NotZero(t, m.done[r.ID], "the workers have skipped event %d", r.ID)
 		earlier := previous[string(r.Payload)]
 		require.False(t, m.begun[r.ID].Before(m.done[earlier]), "event %d has overtaken event %d", r.ID, earlier)
 		previous[string(r.Payload)] = r.ID
-		if len(streamed) > 0 {
-			require.Equal(t, r.ID, streamed[0], "the stream's next event")
-			streamed = streamed[1:]
-		}
+		positions = append(positions, r.ID)
 	}
-	require.Empty(t, streamed, "the stream has delivered events that aren't in the log")
+	require.Equal(t, positions, m.streamed, "what the stream has delivered")
 }
 
 func (m *team) drain(t *testing.T, c *cluster.Cluster) {

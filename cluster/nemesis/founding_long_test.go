@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // foundingsVariable is the number of clusters to create.
@@ -29,6 +30,7 @@ const foundingsVariable = "ONCELOG_FOUNDINGS"
 // has joined a cluster, and each is killed while they found the cluster. There must never be more
 // than one cluster.
 func TestNeverTwoClusters(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	seed := rig.Seed(t)
 	t.Logf("seed %d", seed)

@@ -18,6 +18,7 @@ import (
 // may be refused, no key may have two holders, a hold that expires costs nothing, and each crossing of a
 // threshold has one notice. TestSimulation checks the same, but only with some of its seeds.
 func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Bubble(t, func(t *testing.T) {
 		p := plainPlan(t, "limits", "holds", "balances", "notices")
@@ -40,6 +41,6 @@ func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 			}))
 		})
 		s.requireWhole(t)
-		require.Positive(t, s.notices.Total, "the spenders crossed thresholds")
+		s.requireMetersUsed(t)
 	})
 }

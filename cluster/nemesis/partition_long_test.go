@@ -33,13 +33,15 @@ func partitionTime(t *testing.T) time.Duration {
 	return d
 }
 
+func (ch *chaos) useErasures(t *testing.T) { ch.use(t, "erasures") }
+
 // A node is unreachable for a long time. First its links fail, while gossip still sees it. Then
 // it's paused, so that gossip considers it failed, too. It must stay a voter, and all nodes must
 // find it again.
 func TestLongPartition(t *testing.T) {
 	t.Parallel()
 	length := partitionTime(t)
-	ch := newChaos(t, rig.Seed(t))
+	ch := newChaos(t, rig.Seed(t), (*chaos).useErasures)
 	random := rand.New(rand.NewPCG(ch.seed, 0))
 	ch.run(t, func(ctx context.Context) {
 		links, err := ch.cluster.Links(ctx)
@@ -104,7 +106,7 @@ func (ch *chaos) wholeAgain(t *testing.T, after string) {
 // lost.
 func TestLeaderPausedForFourSeconds(t *testing.T) {
 	t.Parallel()
-	ch := newChaos(t, rig.Seed(t))
+	ch := newChaos(t, rig.Seed(t), (*chaos).useErasures)
 	random := rand.New(rand.NewPCG(ch.seed, 0))
 	ch.run(t, func(ctx context.Context) {
 		ch.await(t, "events to be stored", 50, history.Stored)

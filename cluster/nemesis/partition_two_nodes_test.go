@@ -14,9 +14,12 @@ import (
 // Cuts off each pair of nodes from each other, in both directions and in one, while the third node
 // reaches both. The nodes that the leader reaches must always accept events.
 func TestEachPairCutOff(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Bubble(t, func(t *testing.T) {
-		s := newSimulation(t, plainPlan(t))
+		p := plainPlan(t, "erasures")
+		p.keepsSlowLeaders = true
+		s := newSimulation(t, p)
 		s.found()
 		s.run(t, func(context.Context) {
 			for _, third := range s.nodes.Nodes() {
@@ -41,6 +44,11 @@ func (s *simulation) cutPair(a, b *cluster.Node, cut func(a, b *cluster.Node)) {
 		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
 		require.True(s.t, s.newClient().isAcceptedBy(ctx, n), "%s accepts events while %s can't reach %s", n, a, b)
 		cancel()
+	}
+	if apart != nil {
+		ctx, cancel := context.WithTimeout(s.t.Context(), 500*time.Millisecond)
+		defer cancel()
+		require.False(s.t, s.newClient().isAcceptedBy(ctx, apart), "%s is cut off from the leader", apart)
 	}
 	s.heal()
 	s.requireService()

@@ -4,6 +4,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -17,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
@@ -45,7 +47,7 @@ func TestNemesis(t *testing.T) {
 	seed, length := rig.Seed(t), chaosTime(t)
 	t.Logf("repeat with: make chaos SEED=%d MINUTES=%.2g", seed, length.Minutes())
 	t.Setenv(rig.TinyKeysVariable, "1")
-	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).useAllFeatures, (*chaos).allowHandovers)
+	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).useFeatures, (*chaos).allowHandovers)
 	if only := os.Getenv(onlyVariable); only != "" {
 		var err error
 		ch.nemesis.only, err = regexp.Compile(only)
@@ -54,8 +56,7 @@ func TestNemesis(t *testing.T) {
 	ch.run(t, func(ctx context.Context) { ch.breakFor(ctx, t, length) })
 	t.Log(ch.summary(t))
 	ch.requireWhole(t)
-	require.NoError(t, jobs{ch.traffic}.checkEveryOutcome(t, ch.cluster))
-	require.Positive(t, ch.notices.Total, "the spenders crossed thresholds")
+	ch.requireMetersUsed(t)
 	ch.reports.requireColumnsRead(t, ch.cluster)
 	full := ch.rates.full
 	t.Logf("rows that reached their limit per window: %d", full)
@@ -106,6 +107,7 @@ type chaos struct {
 // newChaos starts the cluster, after it has called each of prepare.
 func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *chaos {
 	t.Helper()
+	testenv.Slow(t)
 	ch, dir := new(chaos), keptOnFailure(t, seed)
 	options := cluster.Options{Timeout: rig.Patience, Dir: dir, Joiners: 1, Links: true, OnFailure: ch.nodeEnded}
 	// With every other seed, the nodes take snapshots after only a few events, and the test can set
@@ -128,8 +130,8 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	return ch
 }
 
-// useAllFeatures leaves out those whose checks need virtual time. Half of the seeds back up to a bucket.
-func (ch *chaos) useAllFeatures(t *testing.T) {
+// useFeatures turns on all features, except those whose checks need virtual time. Half of the seeds back up to a bucket.
+func (ch *chaos) useFeatures(t *testing.T) {
 	if ch.seed/2%2 == 0 {
 		ch.restores.useBucket(t)
 	}
@@ -150,7 +152,7 @@ func (ch *chaos) breakFor(ctx context.Context, t *testing.T, length time.Duratio
 	defer stop()
 	ch.nemesis.run(failing, ch.seed)
 	ch.runUntilTwoKinds(ctx, t)
-	require.NoError(t, ch.nemesis.err())
+	require.NoError(t, errors.Join(ch.nemesis.err(), ch.traffic.err()))
 	begin := time.Now()
 	require.NoError(t, restartAll(ctx, ch.cluster))
 	ch.healed = time.Since(begin)

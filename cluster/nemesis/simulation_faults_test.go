@@ -60,14 +60,15 @@ var (
 
 func isRunning(_ *simulation, n *cluster.Node) bool { return rig.Running(n) }
 
-// strike causes a fault and counts it, if it's possible.
-func (s *simulation) strike(f simulatedFault, victim *cluster.Node) {
+// strike causes a fault and counts it. It returns false if the fault isn't possible.
+func (s *simulation) strike(f simulatedFault, victim *cluster.Node) bool {
 	if f.isPossible != nil && !f.isPossible(s, victim) {
-		return
+		return false
 	}
 	s.note("%s: %s", f.name, victim)
 	s.faults[f.name]++
 	f.strike(s, victim)
+	return true
 }
 
 func (s *simulation) crash(n *cluster.Node) { require.NoError(s.t, n.Crash(), n.Name()) }

@@ -29,6 +29,8 @@ type plan struct {
 	sendsCopies   bool
 	// mixesSettings gives each start of a node its own timeouts and memory, as during a rolling change.
 	mixesSettings bool
+	// keepsSlowLeaders turns off the handover of a leader that is slow or has lost a link.
+	keepsSlowLeaders bool
 }
 
 // smallSize leaves most of the CPU time for faults.
@@ -58,7 +60,7 @@ func randomPlan(seed uint64) plan {
 		mixesSettings: random.IntN(3) == 0,
 	}
 	p.size.pause = oneOf(random, 2*time.Second, 6*time.Second, 12*time.Second)
-	// Neighboring seeds have different main features, so that even a short run has them all.
+	// Neighboring seeds have different main features, so that about a dozen seeds have them all.
 	all := new(workload).allFeatures()
 	main := all[seed%uint64(len(all))]
 	p.features = []string{main.name}

@@ -100,7 +100,7 @@ func newSimulation(t *testing.T, p plan) *simulation {
 	dir := keptOnFailure(t, p.seed)
 	note := openNotes(t, dir, p.seed)
 	s.nodes = simulated.New(t, p.seed, cluster.Options{
-		Nodes: p.nodes, Dir: dir, Timeout: rig.Patience, SlowHandover: true, Configure: s.configure,
+		Nodes: p.nodes, Dir: dir, Timeout: rig.Patience, SlowHandover: !p.keepsSlowLeaders, Configure: s.configure,
 		OnFailure: func(f cluster.Failure) { s.nodeFailed(f) },
 	})
 	s.workload = newWorkload(t, newTraffic(s.nodes.Nodes(), p.seed, p.size), s.nodes.Cluster, dir, note)
@@ -174,8 +174,11 @@ func (s *simulation) storm(ctx context.Context) {
 
 	time.Sleep(s.plan.calm)
 	for range s.plan.rounds {
-		victim := s.awaitVictim()
-		s.strike(oneOf(s.random, s.plan.faults...), victim)
+		victim, rareState := s.awaitVictim()
+		hasStruck := s.strike(oneOf(s.random, s.plan.faults...), victim)
+		if hasStruck && rareState != "" {
+			s.watcher.reach(rareState)
+		}
 		s.perhapsRepair()
 		require.NoError(s.t, s.traffic.err())
 	}
@@ -186,7 +189,7 @@ func (s *simulation) storm(ctx context.Context) {
 
 // awaitVictim waits for the time of the next fault, and returns the node that it hits. An election or a copy often
 // ends the wait, because a node is most vulnerable then.
-func (s *simulation) awaitVictim() *cluster.Node {
+func (s *simulation) awaitVictim() (victim *cluster.Node, rareState string) {
 	var moments <-chan moment
 	if s.random.IntN(2) == 0 {
 		moments = s.watcher.moments
@@ -194,13 +197,12 @@ func (s *simulation) awaitVictim() *cluster.Node {
 	select {
 	case m := <-moments:
 		s.pause(time.Millisecond, 10*time.Millisecond)
-		s.watcher.reach(m.state)
-		return oneOf(s.random, s.cluster.Node(m.node), s.leader())
+		return oneOf(s.random, s.cluster.Node(m.node), s.leader()), m.state
 	case <-time.After(rig.Between(s.random, 0, oneOf(s.random, 10*time.Millisecond, 300*time.Millisecond, 1500*time.Millisecond))):
 		// With so few clients, most faults would otherwise find no request in progress.
 		s.burst()
 		s.pause(3 * time.Millisecond)
-		return oneOf(s.random, s.anyNode(), s.leader())
+		return oneOf(s.random, s.anyNode(), s.leader()), ""
 	}
 }
 

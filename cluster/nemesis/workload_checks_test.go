@@ -46,6 +46,18 @@ func (w *workload) requireWhole(t *testing.T) {
 	require.Empty(t, w.alarms(t), "what the nodes wrote into their logs")
 }
 
+// requireMetersUsed requires that the clients of limits, holds, balances and notices had something to check. A short
+// seed of the simulation may not get that far, so its run counts the rare states instead.
+func (w *workload) requireMetersUsed(t *testing.T) {
+	t.Helper()
+	stored, refused, _ := w.allowances.outcomes()
+	require.Positive(t, stored, "the spenders ran")
+	require.Positive(t, refused, "the spenders reached their limits")
+	require.Positive(t, w.notices.Total, "the spenders crossed thresholds")
+	require.Positive(t, w.wallets.acknowledged.Load(), "the payers ran")
+	require.NoError(t, jobs{w.traffic}.checkEveryOutcome(t, w.cluster))
+}
+
 // agree compares the events of all nodes.
 func (w *workload) agree(ctx context.Context) loadgen.Verdict {
 	var readers []loadgen.Node
@@ -107,6 +119,7 @@ func (w *workload) keepHistory(t *testing.T) {
 
 // The checks of the history must find stale reads. This test records stale reads as linearizable, while a node is cut off.
 func TestStaleReadsAreFound(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Bubble(t, func(t *testing.T) {
 		s := newSimulation(t, plainPlan(t))

@@ -14,15 +14,15 @@ import (
 const enoughSeeds = 100
 
 // Simulate calls run with one seed after another, each in a subtest and a [Bubble], until one fails. The first seed is
-// that of [NewRand]. Simulate tries short seeds, unless ONCELOG_MINUTES is set. It then uses all cores for that long,
+// that of [NewRand]. Simulate tries count seeds, unless ONCELOG_MINUTES is set. It then uses all cores for that long,
 // or only tries the first seed if that is 0.
 //
 // The result reports whether so many seeds have passed that they must have reached each rare state.
-func Simulate(t *testing.T, short int, run func(t *testing.T, seed uint64)) (isLong bool) {
+func Simulate(t *testing.T, count int, run func(t *testing.T, seed uint64)) (isLong bool) {
 	t.Helper()
 	SkipShort(t)
 	first := seedOf(t)
-	workers, isDue := 1, func(i uint64) bool { return i < uint64(short) }
+	workers, isDue := 1, func(i uint64) bool { return i < uint64(count) }
 	if text := os.Getenv("ONCELOG_MINUTES"); text != "" {
 		length, err := time.ParseDuration(text + "m")
 		if err != nil {
@@ -44,6 +44,10 @@ func Simulate(t *testing.T, short int, run func(t *testing.T, seed uint64)) (isL
 		})
 	}
 	running.Wait()
-	// Each worker has taken one number too many.
-	return !t.Failed() && int(taken.Load())-workers >= enoughSeeds
+	tried := int(taken.Load()) - workers // each worker has taken one number too many
+	if tried < enoughSeeds {
+		t.Logf("a run of fewer than %d seeds may miss rare states", enoughSeeds)
+		return false
+	}
+	return !t.Failed()
 }

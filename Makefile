@@ -132,25 +132,26 @@ test-short: ## the quick tests of the parts: those that start no nodes and compu
 test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
-test-long: ALONE = ^(TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays)$$
+test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
-		-skip '$(ALONE)' ./cluster/scenarios ./cluster/page ./cluster/packages ./cmd/oncelog/internal/acceptance ./node \
+		-skip '^($(ALONE))$$' ./cluster/scenarios ./cluster/page ./cluster/packages ./cmd/oncelog/internal/acceptance ./node \
 		$(sort $(dir $(FILES)))
-	@TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -run '$(ALONE)' ./cmd/oncelog/internal/acceptance
+	@TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 1 -parallel 1 -run '^($(ALONE))$$' \
+		$(sort $(dir $(shell grep -lE '^func ($(ALONE))\>' $(FILES))))
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
 test-releases: test-long ## the long tests, including the ones that package this version or run an old one
 
-# The nodes of package cluster are separate programs, which the detector doesn't see.
+# Except in the simulation, the nodes of package cluster are separate programs, which the detector doesn't see.
 IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/oncelog/oncelog|.|') ./cluster/clustertest
 # The acceptance tests mostly repeat the goroutines of package node.
 CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
 	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
 # The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store $(CONCURRENT)
+RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/nemesis $(CONCURRENT)
 # By default, the detector maps new shadow memory for each large allocation, which doubles the page faults.
 RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 

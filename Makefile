@@ -157,6 +157,8 @@ RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 cl
 
 .PHONY: race race-all
 race: export TMPDIR ?= $(FAST_TMPDIR)
+# More random cases start the same goroutines again. In CI, "make test" tries them all.
+race: export RAPID_CHECKS ?= 10
 race: ## the tests of the packages with goroutines or locks, with the race detector; it needs a C compiler
 race-all: RACE += $(IN_ONE_PROCESS)
 race-all: ## the same for all tests that run in one process, including the acceptance tests

@@ -241,7 +241,7 @@ func TestHoldsAgreeWithTheModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	seen := make(map[string]bool)
-	rapid.Check(t, func(t *rapid.T) {
+	run := func(t *rapid.T) {
 		s := drawMeterScenario(t, KindHolds)
 		s.requireAgreement(t)
 		counts := s.model.counts
@@ -255,8 +255,12 @@ func TestHoldsAgreeWithTheModel(t *testing.T) {
 				}
 			}
 		}
-	})
-	for _, what := range []string{"settled", "released", "expired", "reason 1", "reason 3", "reason 4", "reason 5", "reason 6"} {
-		require.True(t, seen[what], "no scenario had: %s", what)
 	}
+	missing := []string{"settled", "released", "expired", "reason 1", "reason 3", "reason 4", "reason 5", "reason 6"}
+	// With few cases, one round may not reach everything.
+	for round := 0; round < 20 && len(missing) > 0; round++ {
+		rapid.Check(t, run)
+		missing = slices.DeleteFunc(missing, func(what string) bool { return seen[what] })
+	}
+	require.Empty(t, missing, "no scenario had these")
 }

@@ -232,7 +232,7 @@ func TestReadsAgainstTheModel(t *testing.T) {
 	}
 	last := len(m.events)
 	asked, answered := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
+	run := func(t *rapid.T) {
 		for range 20 {
 			q := drawQuery(t, m.events)
 			want := naive(m.events, q)
@@ -244,7 +244,11 @@ func TestReadsAgainstTheModel(t *testing.T) {
 				answered++
 			}
 		}
-	})
+	}
+	// A smaller sample could miss the share below by chance.
+	for asked < 1000 {
+		rapid.Check(t, run)
+	}
 	require.Greater(t, answered, asked/3, "most queries select something")
 	for _, q := range []oncelog.Query{{After: 1<<64 - 1}, {Before: 1}, {After: uint64(last)}, {Before: 1<<64 - 1, After: 1<<64 - 2}} {
 		require.Empty(t, collect(t, s, q))

@@ -127,12 +127,12 @@ test-short: ## the quick tests of the parts: those that start no nodes and compu
 		$$(go list ./... | grep -Ev '/oncelog/(cluster|cmd|docs)(/|$$)|/node$$')
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
-# As in "make test", the packages that wait the longest come first. The tests in ALONE compare the speeds of real nodes.
+# As in "make test", the packages that wait the longest come first. The tests in ALONE depend on the speed of real nodes.
 .PHONY: test-long
 test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
-test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays
+test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays|TestSustainedLoadIsMeasured
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
 		-skip '^($(ALONE))$$' ./cluster/scenarios ./cluster/page ./cluster/packages ./cmd/oncelog/internal/acceptance ./node \

@@ -158,7 +158,9 @@ func (st *lineStream) wantsResults() bool {
 	start := st.lines.start
 	// A whole body can't be cut off. But until a line has a receipt, its status may still become 422.
 	if st.lines.complete.Load() && !start.endless {
-		return st.accepted
+		// Only the status is sure to tell such a sender that a later line has failed.
+		needsStatus := st.lines.sized && start.hidesAbort
+		return st.accepted && !needsStatus
 	}
 	return start.isDue()
 }

@@ -120,7 +120,7 @@ func (r *lineResults) sendAll() bool {
 
 func (r *lineResults) finish(err error) error {
 	st := r.stream
-	isPartialFile := err != nil && st.lines.sized && !st.lines.complete.Load()
+	isPartialFile := err != nil && st.lines.sized
 	// A proxy may also have cut the body off because the response had begun. The status is gone by then, so only a
 	// broken response keeps a client such as curl from reporting success.
 	isCutOff := r.begun && (st.brokeOff || isPartialFile)

@@ -31,6 +31,8 @@ type earlyStart struct {
 	isFile bool
 	// mayBeCutOff is set for a file, and if a proxy has made itself known. nginx doesn't, but it adds a length.
 	mayBeCutOff bool
+	// hidesAbort is set if an aborted response may look complete. Caddy ends it properly, and HTTP/1.0 marks no end.
+	hidesAbort bool
 	// midLinePause is the longest single pause within a line.
 	midLinePause time.Duration
 
@@ -50,6 +52,7 @@ func newEarlyStart(r *http.Request, stall time.Duration) *earlyStart {
 	isForwarded := r.Header["X-Forwarded-For"] != nil || r.Header["Forwarded"] != nil
 	return &earlyStart{
 		due: due, signal: sync.OnceFunc(func() { close(due) }), isFile: isFile, mayBeCutOff: isFile || isForwarded,
+		hidesAbort:   isForwarded || !r.ProtoAtLeast(1, 1),
 		midLinePause: min(longPause, stall/2), // the sender needs time for the rest of the line
 	}
 }

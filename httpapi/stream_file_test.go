@@ -90,6 +90,44 @@ func TestAFileThatTheNodeCannotFinish(t *testing.T) {
 	require.Contains(t, res.text, `"outcome":"unknown"`)
 }
 
+func TestAFileFailsEvenIfTheNodeHasReadAllOfIt(t *testing.T) {
+	t.Parallel()
+	file := numberedLines(1500)
+	for name, c := range map[string]struct {
+		protocol string
+		status   int
+		err      error
+	}{
+		"direct":       {"HTTP/1.1", 200, io.ErrUnexpectedEOF},
+		"behind Caddy": {"HTTP/1.1\r\nX-Forwarded-For: 192.0.2.1", 503, nil},
+		"no chunks":    {"HTTP/1.0", 503, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log := new(fakeLog)
+				log.publishErr = func(context.Context, []oncelog.Event) error {
+					time.Sleep(time.Millisecond) // the rest of the body arrives
+					if log.received > 0 {
+						return oncelog.ErrOutcomeUnknown
+					}
+					return nil
+				}
+				conn := servePipes(t, log).dial()
+				_, err := fmt.Fprintf(conn, "POST /publish/batch %s\r\nHost: x\r\n%s\r\nContent-Length: %d\r\n\r\n%s",
+					c.protocol, asLines, len(file), file)
+				require.NoError(t, err)
+				res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+				require.NoError(t, err)
+				results, err := io.ReadAll(res.Body)
+				require.Equal(t, c.status, res.StatusCode)
+				require.ErrorIs(t, err, c.err)
+				require.EqualValues(t, log.received, strings.Count(string(results), `"event_id"`))
+				require.Contains(t, string(results), `{"status":"error"`)
+			})
+		})
+	}
+}
+
 // numberedLines returns n events with different ids.
 func numberedLines(n int) string {
 	var text strings.Builder

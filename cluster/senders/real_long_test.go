@@ -3,6 +3,8 @@
 package senders
 
 import (
+	"net/http"
+	"errors"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -49,7 +51,8 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 			conn, api := connect(t, c, s.via)
 			stopped := make(chan error, 1)
 			if s.stopAfter > 0 {
-				go func() { stopped <- stopAfter(t.Context(), c.Nodes()[0], topic, s.stopAfter) }()
+				n := c.Nodes()[0]
+go func() { stopped <- errors.Join(awaitStored(t.Context(), n, topic, s.stopAfter), n.Stop(t.Context())) }()
 			}
 			o := s.post(t, conn, api, token.Text, topic)
 			if s.stopAfter > 0 {
@@ -71,6 +74,25 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 	}
 }
 
+// The node has read the whole file when it dies, and a rate has held up most of its lines.
+func TestNoProxyHidesThatAFileIsPartlyStored(t *testing.T) {
+	for _, via := range []route{nginx, haproxy, caddy} {
+		t.Run(string(via), func(t *testing.T) {
+			t.Parallel()
+			c := proxies.StartNodes(t, programFor(t, os.Getenv("ONCELOG_SENDERS")), cluster.Options{Nodes: 1})
+			n := c.Nodes()[0]
+			token, err := n.Client().CreateToken(t.Context(), access.Settings{Name: "t", Can: []access.Right{access.Publish}, Rate: 1})
+			require.NoError(t, err)
+			conn, api := connect(t, c, via)
+			killed := make(chan error, 1)
+			go func() { killed <- errors.Join(awaitStored(t.Context(), n, "t", 3), n.Kill()) }()
+			o := sender{body: trickle, length: true}.post(t, conn, api, token.Text, "t")
+			require.NoError(t, <-killed)
+			require.False(t, o.status == http.StatusOK && o.err == nil, "%d lines look like the whole file", o.confirmed)
+		})
+	}
+}
+
 func storedIn(ctx context.Context, n *cluster.Node, topic string) (int, error) {
 	stats, err := n.Client().Stats(ctx, oncelog.Linearizable)
 	for _, counted := range stats.Topics {
@@ -81,8 +103,8 @@ func storedIn(ctx context.Context, n *cluster.Node, topic string) (int, error) {
 	return 0, err
 }
 
-// stopAfter stops a node once a topic has that many events.
-func stopAfter(ctx context.Context, n *cluster.Node, topic string, events int) error {
+// awaitStored waits until a topic has that many events.
+func awaitStored(ctx context.Context, n *cluster.Node, topic string, events int) error {
 	for range time.Tick(10 * time.Millisecond) {
 		stored, err := storedIn(ctx, n, topic)
 		if err != nil {
@@ -92,7 +114,7 @@ func stopAfter(ctx context.Context, n *cluster.Node, topic string, events int) e
 			break
 		}
 	}
-	return n.Stop(ctx)
+	return nil
 }
 
 func programFor(t *testing.T, selection string) string {

@@ -100,6 +100,10 @@ var table = []sender{
 	{name: "file in chunks with a rate", via: plainCaddy, body: longLines, pace: fast, rate: 500},
 	{name: "summary with a rate", via: nginx, body: longLines, pace: fast, rate: 500, summary: true},
 
+	// A node reads all of these at the start, and a rate then holds them up for 3 s.
+	{name: "short file with a rate", via: direct, body: trickle, pace: fast, length: true, rate: 100},
+	{name: "short file with a rate", via: caddy, body: trickle, pace: fast, length: true, rate: 100},
+
 	// Live streams.
 	{name: "waits for each receipt", via: direct, body: fewLines, pace: waitsForEach, receiptWithin: time.Second / 10},
 	{name: "waits with a length", via: direct, body: fewLines, pace: waitsForEach, length: true, receiptWithin: time.Second},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strconv"
 	"time"
 
@@ -128,7 +129,7 @@ func (st *lineStream) run() error {
 		st.peer.awaitClient()
 		b, ok := st.receive()
 		if !ok {
-			err := st.server.streamError(st.request, st.lines.err)
+			err := st.endError()
 			st.brokeOff = errors.Is(err, errStalled) || errors.Is(st.lines.err, io.ErrUnexpectedEOF)
 			return err
 		}
@@ -324,16 +325,21 @@ func (st *lineStream) abandonBody(w http.ResponseWriter) {
 	}
 }
 
-// streamError returns the API's error for the end of a stream, or nil after the whole body.
-func (s *Server) streamError(r *http.Request, err error) error {
-	g := grantOf(r.Context())
+// endError returns the API's error for the end of a stream, or nil after the whole body.
+func (st *lineStream) endError() error {
+	ctx, err := st.request.Context(), st.lines.err
+	g := grantOf(ctx)
+	// net/http cancels the context if the connection has failed, but not if the body is malformed.
+	isIdleOrClosed := errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil
 	case g != nil && g.Denied():
-		return expiryError(s.backend, g)
-	case s.stopping.Err() != nil:
+		return expiryError(st.server.backend, g)
+	case st.server.stopping.Err() != nil:
 		return errStopping
+	case isIdleOrClosed && st.lines.betweenLines && !st.lines.sized: // every event has its result
+		return rejection.Exempt(bodyError(err))
 	}
 	return bodyError(err)
 }

@@ -34,6 +34,8 @@ type lineReader struct {
 	// err is why the stream has ended: io.EOF after the whole body. It is set when blocks is
 	// closed.
 	err error
+	// betweenLines is set with err, if the stream has ended without a partial line.
+	betweenLines bool
 
 	// reading ends when the last read deadline is set. mu guards the deadline.
 	mu      sync.Mutex
@@ -114,6 +116,7 @@ func (l *lineReader) run() {
 			l.err = l.reading.Err()
 		}
 	}
+	l.betweenLines = len(begun) == 0
 	if errors.Is(l.err, io.EOF) {
 		l.complete.Store(true)
 		l.setDeadline(time.Time{}, true) // the connection can be used for the next request

@@ -59,12 +59,19 @@ func Like(err, other error) error {
 	return err
 }
 
+// Exempt marks an error that has cost its sender no event, so that it isn't a rejection.
+func Exempt(err error) error { return exemptError{err} }
+
+type exemptError struct{ error }
+
+func (e exemptError) Unwrap() error { return e.error }
+
 // CauseOf returns the cause of an error. It returns false unless the error is a rejection: the sender's fault, and not an
 // ordinary outcome such as a limit that was reached.
 func CauseOf(err error) (c Cause, ok bool) {
 	p := wire.ProblemOf(err)
 	isOrdinary := p.Status == http.StatusPaymentRequired || p.Status == http.StatusConflict
-	if p.Status >= http.StatusInternalServerError || isOrdinary {
+	if p.Status >= http.StatusInternalServerError || isOrdinary || errors.As(err, new(exemptError)) {
 		return c, false
 	}
 	if known, ok := errors.AsType[*topicError](err); ok && IsTopic(known.topic) {

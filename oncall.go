@@ -68,7 +68,8 @@ type AuditedChange struct {
 	// By is the name of the sender's token, or "anybody". From is the sender's host.
 	By   string `json:"by"`
 	From string `json:"from"`
-	// Action is the message of the line in the node's output, such as "meter removed".
+	// Action is the message of the line in the node's output, such as "meter removed". It ends in "(outcome unknown)" if the
+	// request has failed, but may still have taken effect.
 	Action string `json:"action"`
 	// Subject is the meter, the topic, the consumer, the node or the token's id. It's "" for other changes.
 	Subject string `json:"subject,omitzero"`

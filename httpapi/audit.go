@@ -3,6 +3,7 @@ package httpapi
 import (
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,17 @@ import (
 func (s *Server) auditChange(r *http.Request, action, subject string, attrs ...any) {
 	s.audit(r).Info(action, attrs...) //nolint:sloglint // each caller passes a constant
 	s.backend.NoteChange(oncelog.AuditedChange{By: senderOf(r), From: hostOf(r.RemoteAddr), Action: action, Subject: subject})
+}
+
+// auditIfUnknown records an attempt whose error leaves its outcome unknown. The change may still take effect, and a retry
+// would then find nothing to change or to record.
+func (s *Server) auditIfUnknown(r *http.Request, err error, action, subject string) {
+	if err == nil || wire.ProblemOf(err).Outcome != wire.OutcomeUnknown {
+		return
+	}
+	// The request may have failed before its subject was checked.
+	subject = strings.ToValidUTF8(subject[:min(len(subject), oncelog.MaxNameBytes)], "")
+	s.auditChange(r, action+" (outcome unknown)", subject, "subject", subject)
 }
 
 // listChanges handles GET /audit.

@@ -32,6 +32,7 @@ func (s *Server) transferLeadership(w http.ResponseWriter, r *http.Request) erro
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (string, error) {
 		leader, err := s.cfg.Log.TransferLeadership(ctx, to)
+		s.auditIfUnknown(r, err, "leadership transferred", to)
 		if err == nil {
 			s.auditChange(r, "leadership transferred", leader, "to", leader)
 		}
@@ -52,6 +53,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Departure, error) {
 		departed, err := s.cfg.Log.Leave(ctx, request.Node, request.Force)
+		s.auditIfUnknown(r, err, "node removed", request.Node)
 		if err == nil {
 			s.auditChange(r, "node removed", departed.Name, "node", departed.Name, "id", departed.ID, "force", request.Force)
 		}

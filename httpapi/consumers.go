@@ -107,6 +107,7 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		c, created, err = s.putConsumerAs(ctx, grantOf(r.Context()), name, settings)
+		s.auditIfUnknown(r, err, "consumer made or changed", name)
 		return asUnknown(err)
 	})
 	if err != nil {
@@ -172,6 +173,7 @@ func (s *Server) removeConsumer(w http.ResponseWriter, r *http.Request) error {
 	err := s.withTimeout(r, func(ctx context.Context) error {
 		return asUnknown(s.cfg.Consumers.RemoveConsumer(ctx, name))
 	})
+	s.auditIfUnknown(r, err, "consumer removed", name)
 	if err != nil {
 		return err
 	}
@@ -188,6 +190,7 @@ func (s *Server) seekConsumer(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Consumer, error) {
 		c, err := s.cfg.Consumers.SeekConsumer(ctx, r.PathValue("name"), after)
+		s.auditIfUnknown(r, err, "consumer moved", r.PathValue("name"))
 		if err == nil {
 			s.auditChange(r, "consumer moved", c.Name, "consumer", c.Name, "after", c.Done)
 		}

@@ -25,6 +25,7 @@ func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.LostChange, error) {
 		left, err := s.backend.Dismiss(ctx, ids)
+		s.auditIfUnknown(r, err, "lost changes dismissed", "")
 		if err == nil {
 			s.auditChange(r, "lost changes dismissed", "", "changes", ids)
 		}

@@ -65,6 +65,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
 		erased, err := s.cfg.Eraser.Erase(ctx, e, tokenName(r))
+		s.auditIfUnknown(r, err, "events erased", "")
 		if err == nil {
 			s.auditChange(r, "events erased", "",
 				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason,

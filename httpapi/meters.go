@@ -118,6 +118,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	var created bool
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
 		status, created, err = s.cfg.Meters.CreateMeter(ctx, m)
+		s.auditIfUnknown(r, err, "meter created", m.Name)
 		return asUnknown(err)
 	})
 	if err != nil {
@@ -143,6 +144,7 @@ func (s *Server) setMeterKeep(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := s.backend.SetMeterKeep(ctx, r.PathValue("name"), keep)
+		s.auditIfUnknown(r, err, "keep of a meter set", r.PathValue("name"))
 		if err == nil {
 			s.auditChange(r, "keep of a meter set", m.Name, "meter", m.Name, "keep", keep)
 		}
@@ -158,6 +160,7 @@ func (s *Server) removeMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	name := r.PathValue("name")
 	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Meters.RemoveMeter(ctx, name)) })
+	s.auditIfUnknown(r, err, "meter removed", name)
 	if err != nil {
 		return err
 	}
@@ -178,6 +181,7 @@ func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
 		forgotten, err := s.backend.Forget(ctx, f, tokenName(r))
+		s.auditIfUnknown(r, err, "rows of a meter forgotten", f.Meter)
 		if err == nil { // without the texts, which no journal may keep
 			s.auditChange(r, "rows of a meter forgotten", f.Meter, "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
 		}

@@ -29,25 +29,28 @@ func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, hasEffect, err := s.backend.ApplyMeterChange(ctx, r.PathValue("name"), change)
-		if err == nil && hasEffect {
-			s.auditMeterChange(r, &change, &m)
+		for _, action := range actionsOf(&change) {
+			s.auditIfUnknown(r, err, action, r.PathValue("name"))
+			if err == nil && hasEffect {
+				// The conditions are left out, because they may name a customer who is forgotten later.
+				s.auditChange(r, action, m.Name, "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
+					"aliases", m.Aliases, "protected", m.Protected, "revisions", max(len(m.Revisions), 1))
+			}
 		}
 		return &m, asUnknown(err)
 	}, wire.AppendMeterStatus)
 }
 
-// auditMeterChange gives protection actions of its own, or the next change would replace it in GET /audit.
-func (s *Server) auditMeterChange(r *http.Request, change *oncelog.MeterChange, m *oncelog.MeterStatus) {
+// actionsOf gives protection actions of its own, or the next change would replace it in GET /audit.
+func actionsOf(change *oncelog.MeterChange) (actions []string) {
 	if change.Topics != nil || change.Where != nil || change.Aliases != nil {
-		// The conditions are left out, because they may name a customer who is forgotten later.
-		s.auditChange(r, "meter changed", m.Name, "meter", m.Name, "topics", m.Topics, "conditions", len(m.Where),
-			"aliases", m.Aliases, "protected", m.Protected, "revisions", max(len(m.Revisions), 1))
+		actions = append(actions, "meter changed")
 	}
 	switch {
 	case change.Protected == nil:
+		return actions
 	case *change.Protected:
-		s.auditChange(r, "meter protected", m.Name, "meter", m.Name)
-	default:
-		s.auditChange(r, "meter no longer protected", m.Name, "meter", m.Name)
+		return append(actions, "meter protected")
 	}
+	return append(actions, "meter no longer protected")
 }

@@ -45,6 +45,7 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.RetentionRule, error) {
 		err := s.cfg.Log.SetRetention(ctx, rule)
+		s.auditIfUnknown(r, err, "retention set", rule.Topic)
 		if err == nil {
 			s.auditChange(r, "retention set", rule.Topic,
 				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
@@ -68,6 +69,7 @@ func (s *Server) removeRetention(w http.ResponseWriter, r *http.Request) error {
 		return badRequest("one rule is removed at a time: give one topic")
 	}
 	err = s.withTimeout(r, func(ctx context.Context) error { return s.cfg.Log.RemoveRetention(ctx, topic) })
+	s.auditIfUnknown(r, err, "retention removed", topic)
 	if err != nil {
 		return err
 	}

@@ -69,6 +69,7 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
 		pending, err := s.cfg.Schemas.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
+		s.auditIfUnknown(r, err, "schema set", topic)
 		if err != nil {
 			return nil, err
 		}
@@ -102,6 +103,7 @@ func (s *Server) removeSchema(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
 		pending, err := s.cfg.Schemas.RemoveSchema(ctx, topic)
+		s.auditIfUnknown(r, err, "schema removed", topic)
 		if err == nil {
 			s.auditChange(r, "schema removed", topic, "topic", topic, "pending", pending)
 		}

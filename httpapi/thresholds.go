@@ -39,6 +39,7 @@ func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := set(ctx, r.PathValue("name"), t)
+		s.auditIfUnknown(r, err, "thresholds of a meter set", r.PathValue("name"))
 		if err == nil {
 			s.auditChange(r, "thresholds of a meter set", m.Name, "meter", m.Name, "notices", t.Notices,
 				"percent", t.Percent, "total", t.Total, "balance", t.Balance, "of", t.Of, "new_rules", m.NewRules)
@@ -54,6 +55,7 @@ func (s *Server) removeThresholds(w http.ResponseWriter, r *http.Request) error 
 	}
 	name := r.PathValue("name")
 	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.backend.RemoveThresholds(ctx, name)) })
+	s.auditIfUnknown(r, err, "thresholds of a meter removed", name)
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 	created := wire.NewToken{ID: access.FormatID(id), Text: text}
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
 		created.Pending, err = s.cfg.Access.Tokens.Put(ctx, id, value)
+		s.auditIfUnknown(r, err, "token created", created.ID)
 		return err
 	})
 	if err != nil {
@@ -73,6 +74,7 @@ func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.RevokedToken, error) {
 		pending, err := s.cfg.Access.Tokens.Remove(ctx, id)
+		s.auditIfUnknown(r, err, "token revoked", revoked.ID)
 		revoked.Pending = append(revoked.Pending, pending...)
 		if err == nil {
 			s.auditChange(r, "token revoked", revoked.ID, "token", revoked.ID, "pending", revoked.Pending)

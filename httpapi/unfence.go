@@ -27,6 +27,7 @@ func (s *Server) unfence(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Unfenced, error) {
 		u, err := s.backend.Unfence(ctx, force)
+		s.auditIfUnknown(r, err, "fence lifted", "")
 		if u.InsteadOf != "" {
 			s.auditChange(r, "fence lifted", "", "instead_of", u.InsteadOf, "force", force)
 		}

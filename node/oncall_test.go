@@ -474,3 +474,45 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 	require.Equal(t, "alone root meter removed calls", changesOf(audit)[0])
 	require.Subset(t, changesOf(audit), want, "a busy sender only pushes its own changes out")
 }
+
+func TestTheAuditListsAttemptsWithAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		config, disk := testNode(t, "alone"), new(logFaults)
+		config.disk = disk.over
+		c := caller{t, start(t, config)}
+		defer disk.open()
+		awaitReady(t, c.n)
+		c.want("POST /publish", usageJSON("first", `{"name":"alice"}`, ""), 200)
+		var want []string
+		for _, attempt := range [][4]string{
+			{"PUT /meters/m", `{"topics":["usage"],"by":["name"],"window":"day"}`, "meter created", "m"},
+			{"PATCH /meters/m", `{"where":["name!=alice"]}`, "meter changed", "m"},
+			{"PATCH /meters/m", `{"protected":true}`, "meter protected", "m"},
+			{"PATCH /meters/m", `{"protected":false}`, "meter no longer protected", "m"},
+			{"PUT /meters/m/keep", `{"keep":"9d"}`, "keep of a meter set", "m"},
+			{"PUT /meters/m/thresholds", `{"notices":"n","total":[1]}`, "thresholds of a meter set", "m"},
+			{"DELETE /meters/m/thresholds", "", "thresholds of a meter removed", "m"},
+			{"DELETE /meters/m/totals?where=name=alice", "", "rows of a meter forgotten", "m"},
+			{"DELETE /meters/m", "", "meter removed", "m"},
+			{"PUT /schemas?topic=a", `{}`, "schema set", "a"},
+			{"DELETE /schemas?topic=a", "", "schema removed", "a"},
+			{"PUT /retention", `{"topic":"a","max_events":1}`, "retention set", "a"},
+			{"DELETE /retention?topic=a", "", "retention removed", "a"},
+			{"PUT /consumers/c", `{}`, "consumer made or changed", "c"},
+			{"POST /consumers/c/seek", `{"after":1}`, "consumer moved", "c"},
+			{"DELETE /consumers/c", "", "consumer removed", "c"},
+			{"POST /erasures", `{"ids":[1]}`, "events erased", ""},
+		} {
+			disk.shut()
+			c.want(attempt[0]+"\nRequest-Timeout: 0.2", attempt[1], 503, `"outcome":"unknown"`)
+			disk.open()
+			time.Sleep(5 * time.Second)
+			want = slices.Insert(want, 0, strings.TrimSpace("alone anybody "+attempt[2]+" (outcome unknown) "+attempt[3]))
+		}
+		c.want("DELETE /meters/m", "", 404)
+		audit, err := service{Node: c.n}.Audit(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, changesOf(audit))
+	})
+}

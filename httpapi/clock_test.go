@@ -70,3 +70,15 @@ func TestAClockThatIsAheadEndsNoTokenDuringARequest(t *testing.T) {
 		})
 	}
 }
+
+func TestANewTokenLastsByTheTimeThatTheNodesAgreeOn(t *testing.T) {
+	t.Parallel()
+	agreed := time.Now().Add(48 * time.Hour)
+	var tokens httpapi.Tokens
+	addr, _, trusted := secured(t, timedLog{new(fakeLog), agreed, true}, func(c *httpapi.Config) { tokens = c.Access.Tokens })
+	res, text := request(t, trusted, "POST", "https://"+addr+"/tokens", rootToken, `{"name":"shop","can":["read"]}`)
+	require.Equal(t, http.StatusCreated, res.StatusCode, text)
+	all, err := tokens.All(t.Context())
+	require.NoError(t, err)
+	require.WithinDuration(t, agreed, all[0].Created, time.Second)
+}

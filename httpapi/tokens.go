@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
@@ -35,7 +34,7 @@ type expiryFinder interface {
 
 // createToken handles POST /tokens.
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
-	now := time.Now()
+	now, _ := s.backend.Now()
 	settings, err := readJSON(s, w, r, func(d *wire.Decoder, text []byte) (access.Settings, error) {
 		return d.TokenSettings(text, now)
 	})

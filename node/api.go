@@ -36,7 +36,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		OnBackupReport: n.recordBackup,
 		OnExportReport: n.recordExport,
 		Inboxes:        n.config.Inboxes,
-		Clock:          n.config.Clock,
+		Clock:          n.agreedTime,
 		Middleware:     n.config.Middleware,
 		Logger:         n.config.Logger.With("component", "api"),
 		Audit:          n.config.Logger.With("component", "audit"),

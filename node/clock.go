@@ -15,6 +15,9 @@ func (s service) Now() (now time.Time, isSure bool) { return s.clock.Stamp() }
 // compareClocks asks the other nodes for their times. Requests share such a round, and don't wait for a node that hangs.
 func (n *Node) compareClocks(ctx context.Context) { _, _ = n.monitor.View(ctx) }
 
+// agreedTime returns the time of this node's clock, unless the other nodes show that it's wrong.
+func (n *Node) agreedTime() time.Time { return n.clock.Estimate().Time() }
+
 // checkGrants returns an error if a balance couldn't count new grants. That can depend on which allowances have expired.
 func (n *Node) checkGrants(ctx context.Context, events []oncelog.Event) error {
 	now := n.clock.Estimate()

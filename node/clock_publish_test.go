@@ -195,6 +195,30 @@ func (s *skewed) renewal() []attempt {
 	return []attempt{{"POST /publish/batch", "[" + strings.Join(grants, ",") + "]", 200, `"stored"`}}
 }
 
+func TestOneWrongClockChangesNoBalance(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		s := startSkewed(t)
+		_, followers := leaderOf(t, s.nodes)
+		wrong := followers[0]
+		for _, off := range []time.Duration{40 * day, -40 * day} {
+			s.mislead(wrong, off)
+			now := s.right.now().UTC()
+			if off < 0 { // no entry has had the right time yet
+				s.wantAccepted(wrong, []attempt{{"GET /meters/wallet/statement", "", 200, now.Format(`"month":"2006-01"`)}})
+			}
+			allowance := fmt.Sprintf(`{"n":45,"starts":%q,"expires":%q}`, now.Add(-day).Format(time.RFC3339), now.Add(day).Format(time.RFC3339))
+			grant := dated(strings.Replace(usageJSON(s.id(), allowance, ""), "usage", "grant", 1), now.Add(-time.Minute))
+			s.wantAccepted(wrong, []attempt{
+				{"POST /publish", grant, 200, `"stored"`},
+				{"GET /meters/wallet/totals", "", 200, `"balance":"45"`},
+				{"GET /meters/wallet/totals?at=now", "", 200, `"balance":"45"`},
+				{"GET /aggregate?since=1h&until=now", "", 200, `"count":1`},
+			})
+		}
+	})
+}
+
 func TestOneWrongClockRejectsNoGoodEvent(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {

@@ -50,7 +50,7 @@ func (s service) BeginQuery(by, from, path string) (end func() (wasSlow bool)) {
 // NoteChange saves a change that was made through the API.
 func (s service) NoteChange(c oncelog.AuditedChange) {
 	// With this node's own clock, the merged lists could be in the wrong order.
-	c.At = s.clock.Estimate().Time().UTC().Truncate(time.Millisecond)
+	c.At = s.agreedTime().UTC().Truncate(time.Millisecond)
 	c.Node = s.config.Name
 	s.onCall.trail.Add(c)
 }

@@ -58,7 +58,7 @@ func (n *timedNode) start() {
 		return nil
 	}
 	cluster := part.Operating(operate, func(context.Context) error { return nil }).(*part.Funcs)
-	n.Service = &Service{Store: n.Store, Node: n, Cluster: cluster, Clock: n.clock, Logger: slog.New(slog.DiscardHandler)}
+	n.Service = &Service{Store: n.Store, Node: n, Cluster: cluster, Clock: n.clock, AgreedTime: n.clock, Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { n.advanceHorizons(ctx) })

@@ -136,7 +136,7 @@ func (s *Service) definePlain(ctx context.Context, m oncelog.Meter, definition [
 			return nil, err
 		}
 	}
-	return meter.WithCreation(definition, s.Clock())
+	return meter.WithCreation(definition, s.AgreedTime())
 }
 
 // defineWithHorizon encodes a valid definition again, so that the meter doesn't count what it would remove.

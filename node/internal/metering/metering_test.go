@@ -46,7 +46,7 @@ func newLagging(t *testing.T) *lagging {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &lagging{t: t}
-	n.Service = &Service{Store: s, Node: n, Clock: time.Now, Cluster: &part.Funcs{
+	n.Service = &Service{Store: s, Node: n, Clock: time.Now, AgreedTime: time.Now, Cluster: &part.Funcs{
 		KnowsFunc:        func(context.Context, raftfsm.Kind) error { return nil },
 		CatchUpFunc:      n.catchUp,
 		ProposeFunc:      func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },

@@ -60,11 +60,11 @@ func (s *Service) readStatement(
 
 // now returns about the processed_at that a new event would get.
 func (s *Service) now() time.Time {
-	own, logged := s.Clock(), s.LogTime()
-	if own.Before(logged) {
+	agreed, logged := s.AgreedTime(), s.LogTime()
+	if agreed.Before(logged) {
 		return logged
 	}
-	return own
+	return agreed
 }
 
 // advanceLogTime adds an entry with the leader's time. This node's clock alone can't close a month, because a

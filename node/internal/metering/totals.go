@@ -34,7 +34,7 @@ func (s *Service) readMeter(
 	if err != nil {
 		return err
 	}
-	now := s.Clock()
+	now := s.AgreedTime()
 	if m.IsBalance() && q.At.IsZero() {
 		q.At = now
 	}

@@ -419,6 +419,16 @@ func TestNarrowingAConsumerWarns(t *testing.T) {
 		{`{"topics":["ord*"]}`, ""},
 		{`{"source":"shop"}`, "all sources"},
 		{`{"where":["email=ann@example.com"]}`, "its topics that don't meet the new conditions"},
+		{`{"where":["email=ann@example.com","email=bob@example.com"]}`, ""},
+		{`{"where":["email=bob@example.com"]}`, "its current conditions"},
+		{`{"where":["email=bob@example.com","n>5","n<=9","plan!=free"]}`, "its current conditions"},
+		{`{"where":["n>5","n<=9","plan!=free"]}`, ""},
+		{`{"where":["n>=5","n<10"]}`, ""},
+		{`{"where":["n>5","n<10"]}`, "its current conditions"},
+		{`{"where":["n>5","n<9"]}`, "its current conditions"},
+		{`{"where":["n<6"]}`, "its current conditions"},
+		{`{"where":["m<7"]}`, "its current conditions"},
+		{`{"where":["m<\"8\""]}`, "its current conditions"},
 	} {
 		out.Reset()
 		r := httptest.NewRequestWithContext(t.Context(), "PUT", "/consumers/mailer", strings.NewReader(step.body))

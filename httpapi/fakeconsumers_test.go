@@ -75,6 +75,9 @@ func (l *fakeLog) PutConsumer(_ context.Context, name string, s oncelog.Consumer
 	if s.Topics != nil {
 		c.Topics = s.Topics
 	}
+	if s.Where != nil {
+		c.Where = s.Where
+	}
 	c.Source, c.Lease, c.MaxAttempts = cmp.Or(s.Source, c.Source), cmp.Or(s.Lease, c.Lease), cmp.Or(s.MaxAttempts, c.MaxAttempts)
 	return c.Consumer, !known, nil
 }

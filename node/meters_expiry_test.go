@@ -62,7 +62,7 @@ func TestAnExpiredWindowNeverLooksEmptyOrWhole(t *testing.T) {
 	c.want("PUT /meters/rate", `{"topics":["usage"],"sum":"tokens","by":["customer"],"window":"1m","keep":"300m"}`, 201,
 		`"window":"minute"`, `"keep":"5h"`, `"horizon":"2026-03-10T07:`)
 	awaitMeter(t, c.n, "rate")
-	c.want("GET /meters/rate/totals?window=hour", "", 200, `"count":3`, `"skipped":[]`)
+	c.want("GET /meters/rate/totals?window=hour", "", 200, `"count":3`, `"skipped":[]`, "doesn't keep earlier windows")
 	c.want("PUT /meters/rate/keep", `{"keep":"50m"}`, 200, `"keep":"50m"`)
 	require.Eventually(t, func() bool {
 		return strings.Contains(c.want("GET /meters/rate", "", 200), `"rows":2,`)
@@ -73,7 +73,7 @@ func TestAnExpiredWindowNeverLooksEmptyOrWhole(t *testing.T) {
 		"at=2026-03-10T11:40Z&window=hour", "at=now&window=day", "until=2026-03-10T12:00Z&window=hour",
 		"since=2026-03-10T11:40Z&window=hour",
 	} {
-		c.want("GET /meters/rate/totals?"+query, "", 410, `"code":"expired"`, "no longer has its windows before 2026-03-1")
+		c.want("GET /meters/rate/totals?"+query, "", 410, `"code":"expired"`, "doesn't keep its windows before 2026-03-1")
 	}
 	const warning = `"warnings":[{"code":"expired","parameter":"since","value":"`
 	c.want("GET /meters/rate/totals", "", 200, `"count":2,`, warning+"2026-03-10T11:1")

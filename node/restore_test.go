@@ -270,6 +270,32 @@ func TestEachMomentOfAnEarlierPlaceIsRestored(t *testing.T) {
 	require.ErrorContains(t, err, "ends at entry")
 }
 
+func TestAnUndoWarnsIfItChangesAClosedMonth(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		config, _, clock := noonNode(t)
+		backingUp(place.Directory(t.TempDir()))(&config)
+		c := caller{t, startAlone(t, config)}
+		warningsAt := func(moment copiedState) string {
+			awaitCopied(t, c.n)
+			r, err := Restore(t.Context(), RestoreConfig{From: config.BackupTo, DataDir: t.TempDir(), UntilEntry: moment.Entry})
+			require.NoError(t, err)
+			return strings.Join(r.Warnings, "\n")
+		}
+		c.want("PUT /meters/wallet", `{"topics":["usage"],"sum":"n","grants":"grant","zone":"Asia/Tokyo"}`, 201)
+		c.want("PUT /meters/utc", `{"topics":["usage"],"sum":"n","grants":"other"}`, 201)
+		beforeUsage := awaitCopied(t, c.n)
+		c.want("POST /publish", usageJSON("march", `{"n":1}`, ""), 200)
+		afterUsage := awaitCopied(t, c.n)
+		require.Empty(t, warningsAt(beforeUsage))
+
+		clock.Add(int64(21*day + 6*time.Hour)) // April has only begun in Tokyo
+		c.want("POST /publish", usageJSON("april", `{"n":1}`, ""), 200)
+		require.Regexp(t, "^the balance wallet has closed 2026-03.*twice.*$", warningsAt(beforeUsage))
+		require.Empty(t, warningsAt(afterUsage))
+	})
+}
+
 func TestEachFileOfAPlaceIsDamagedInTurn(t *testing.T) {
 	t.Parallel()
 	for kind, damage := range map[string]func(path string, data []byte) error{

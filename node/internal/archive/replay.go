@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -102,7 +103,7 @@ func (r *restore) fill(ctx context.Context, s *store.Store) error {
 	for _, damage := range r.source.damage {
 		r.warn("a damaged file wasn't needed: %v", damage)
 	}
-	r.listLeftOut(ctx, entries)
+	r.listLeftOut(ctx, entries, s.Meters())
 	return r.awaitPurge(ctx, s)
 }
 
@@ -211,21 +212,40 @@ func (r *restore) flush() error {
 }
 
 // listLeftOut reads the entries after the moment. They aren't needed, so a problem with them is only a warning.
-func (r *restore) listLeftOut(ctx context.Context, entries *entryReader) {
+func (r *restore) listLeftOut(ctx context.Context, entries *entryReader, meters []meter.State) {
 	later := r.fsm.LeftOut()
 	removed := removals{position: r.result.Position}
+	var firstEvent time.Time
 	isComplete := r.readRest(ctx, entries, func(entry *raft.Log) {
 		e := later.Next(entry)
 		removed.add(entry.Index, e)
+		at := r.source.folder.moment(entries.at).At
+		if e.Publishes && firstEvent.IsZero() {
+			firstEvent = at
+		}
 		for _, c := range e.Changes {
-			at := r.source.folder.moment(entries.at).At
 			r.result.LeftOut = append(r.result.LeftOut, Change{Entry: entry.Index, At: at, Text: c.Text, Command: commandOf(c)})
 		}
 	})
 	r.result.Warnings = append(r.result.Warnings, removed.warnings()...)
+	if !firstEvent.IsZero() {
+		r.warnOfClosedMonths(meters, firstEvent)
+	}
 	if !isComplete {
 		r.warn("the manual changes after entry %d couldn't be listed; check your own records for erasures and revoked tokens",
 			entries.at.index)
+	}
+}
+
+// warnOfClosedMonths names the balances for which the old log has closed the month of the first event that is left out.
+func (r *restore) warnOfClosedMonths(meters []meter.State, firstEvent time.Time) {
+	end := r.source.folder.moment(r.last).At
+	for _, m := range meters {
+		if month := meter.MonthOf(firstEvent, m.Location); m.Statements && !end.Before(month.End(m.Location)) {
+			r.warn("the balance %s has closed %s, but this restore can change that statement and later ones; "+
+				"events that you publish again count in the current month, so replace those statements in your books, "+
+				"or they will have that usage twice", m.Name, month)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package acceptance
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -65,6 +66,22 @@ func TestPublishATableWhoseNewestRowsComeFirst(t *testing.T) {
 	save("2026-11-05\n2026-11-04,1\n2026-11-03,5\n")
 	want(publish+" --keep-going", cli.ExitFailed, "skipped line 2", "stored 1, duplicates 1")
 	want("publish -t usage --lines --any-order "+file, cli.ExitUsage, "add --rows")
+}
+
+func TestPublishWarnsOfRowsThatAProviderHasRewritten(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	for topic, flags := range map[string]string{"dated": " --timestamp-from day", "undated": ""} {
+		load := func(rows string) string {
+			r := do(t, "usd,day\n"+rows, strings.Fields("publish - --rows --any-order --targets "+address+" -t "+topic+flags)...)
+			require.Equal(t, cli.ExitGood, r.status, r.err)
+			return r.err
+		}
+		require.NotContains(t, load("1,2026-11-02\n3,2026-11-01\n"), "warning")
+		require.NotContains(t, load("5,2026-11-03\n2,2026-11-02\n1,2026-11-02\n3,2026-11-01\n"), "warning")
+		require.Regexp(t, "warning: line 4 .*--event-id-from", load("6,2026-11-04\n5,2026-11-03\n4,2026-11-01\n"))
+		require.Regexp(t, "warning: line 2 .*--event-id-from", load("7,2026-11-01\n6,2026-11-04\n"))
+	}
 }
 
 func TestPublishAFileThatIsStillBeingWritten(t *testing.T) {

@@ -29,6 +29,7 @@ func publishInput(
 	}
 	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output)}
 	p.progress = console.NewProgressLine(c, o.Output == cli.OutputJSON)
+	p.rewrites.HasTimestamps = o.timestampFrom != ""
 	how := eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder)}
 	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
 	if len(args) == 1 && args[0] != "-" {
@@ -83,6 +84,7 @@ type publication struct {
 	log  batchPublisher
 	rows *cli.Rows
 	tally
+	rewrites eventfile.Rewrites
 	progress console.ProgressLine
 	// typed is set if a person types the events.
 	typed bool
@@ -125,6 +127,9 @@ func (p *publication) run(ctx, reading context.Context, events *eventfile.Batche
 	p.progress.Clear()
 	p.rows.Flush()
 	p.sayLeftOut()
+	if warning := p.rewrites.Warning(); warning != "" {
+		p.say("warning: %s", warning)
+	}
 	switch {
 	case p.total() > 0 || p.skipped+p.tooOld > 0 || p.leftOut > 0:
 		p.say("%s", &p.tally)
@@ -345,6 +350,9 @@ func (p *publication) record(b eventfile.Batch, receipts []oncelog.Receipt) erro
 	for i := range receipts {
 		p.last = b.Lines[i]
 		p.add(&receipts[i], p.last)
+		if p.anyOrder {
+			p.rewrites.Add(&b.Events[i], p.last, receipts[i].Status)
+		}
 		if p.isLong() {
 			if p.total() == maxShown+1 {
 				p.rows.Flush()

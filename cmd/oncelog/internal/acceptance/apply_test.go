@@ -53,6 +53,16 @@ func TestTheStatusesAndOutputsOfApply(t *testing.T) {
 	apply(cli.ExitUsage, meter, "--strict")
 	apply(cli.ExitFailed, meter+"sum = 'n'")
 	require.Contains(t, apply(cli.ExitDiffers, meter+"sum = 'n'", "--check").err, "second meter")
+
+	const wallet = "[meter.w]\ntopic = 'a'\nsum = 'usd'\n"
+	apply(cli.ExitGood, wallet+"where = ['status<400']\nalias = 'usd=cost'")
+	for _, flags := range [][]string{nil, {"--check"}, {"--dry-run"}} {
+		omitted := apply(cli.ExitGood, wallet, flags...)
+		require.Regexp(t, `warning: .*status<400.*where = \[\].*\nwarning: .*alias = \[\]`, omitted.err)
+		require.NotContains(t, omitted.out, "matches")
+	}
+	apply(cli.ExitGood, wallet+"where = []\nalias = []", "--allow-loss")
+	require.Contains(t, apply(cli.ExitGood, wallet, "--check").out, "the cluster matches the file")
 }
 
 func TestATemporaryNodeOnlyPrintsItsURLWithAllDefinitions(t *testing.T) {

@@ -49,6 +49,8 @@ type Plan struct {
 	// Problems prevent all steps, and Warnings prevent none.
 	Problems Problems `json:"problems"`
 	Warnings Problems `json:"warnings"`
+	// CountsDifferently means that a meter keeps conditions or aliases that the file omits.
+	CountsDifferently bool `json:"-"`
 
 	file  *File
 	state *state

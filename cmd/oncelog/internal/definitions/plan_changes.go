@@ -116,6 +116,9 @@ func (p *Plan) listOmittedRevision(m listed[oncelog.Meter], has *oncelog.MeterSt
 	for _, d := range differences(meterKeys, oncelog.Meter{}, set) {
 		if m.values[d.key] == nil {
 			p.add(m.table, Step{Action: Leave, Detail: d.key + " " + d.to + " isn't in the file"})
+			// Whoever has deleted the line expects other charges, so this must not pass for a match.
+			p.warn(m.table, "", "%s %s still applies, although the file omits it; list it, or write %[1]s = [] to remove it", d.key, d.to)
+			p.CountsDifferently = true
 		}
 	}
 	if has.Protected && m.values[protectKey] == nil {

@@ -123,6 +123,8 @@ func (o *options) follow(
 		}
 	}
 	switch changes := english.Count(plan.Changes(), "change"); {
+	case !plan.Differs() && plan.CountsDifferently:
+		return "no changes, but a meter has conditions or aliases that the file omits", nil
 	case !plan.Differs():
 		return "the cluster matches the file", nil
 	case o.dryRun:

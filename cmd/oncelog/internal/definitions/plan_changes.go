@@ -40,7 +40,7 @@ func (p *Plan) planChange(m listed[oncelog.Meter]) {
 	}
 	if len(changed) > 0 {
 		p.checkRevision(m, has)
-		for _, warning := range preview.ChangeWarnings(&has.Meter, &want) {
+		for _, warning := range append(preview.ChangeWarnings(&has.Meter, &want), preview.KeyWarnings(p.state.rules, has.Topics, want.Topics)...) {
 			p.warn(m.table, changed[0].key, "%s", warning)
 		}
 	}

@@ -75,6 +75,9 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	for _, warning := range preview.ConditionWarnings(&m.want) {
 		p.warn(m.table, "where", "%s", warning)
 	}
+	for _, warning := range preview.KeyWarnings(p.state.rules, nil, m.want.Topics) {
+		p.warn(m.table, "topic", "%s", warning)
+	}
 	if m.want.IsBalance() {
 		p.checkNewBalance(m)
 	}

@@ -91,6 +91,6 @@ func TopicsBeyond(topics, others oncelog.TopicPatterns) []string {
 	return without(topics, topics.And(others))
 }
 
-func without(all, unwanted []string) []string {
-	return slices.DeleteFunc(slices.Clone(all), func(text string) bool { return slices.Contains(unwanted, text) })
+func without[T comparable](all, unwanted []T) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(item T) bool { return slices.Contains(unwanted, item) })
 }

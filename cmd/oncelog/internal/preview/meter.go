@@ -12,35 +12,85 @@ import (
 
 // Meter returns the warnings that a query for a meter's newest events gets, such as for a misspelled field. They must not
 // prevent the meter, because its events may not have arrived yet. newest is the log's last position.
-func Meter(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) []oncelog.Warning {
-	totals, err := scanNewest(ctx, log, m, newest)
-	if err != nil || totals.Count == 0 {
-		return nil // without events, every name is unknown
+func Meter(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) (warnings []oncelog.Warning) {
+	if totals, err := scanNewest(ctx, log, m, newest); err == nil && totals.Count > 0 { // without events, every name is unknown
+		warnings = totals.Warnings
 	}
-	return slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool {
-		// A scan ignores aliases, so it misses an amount that has been renamed.
-		hasAlias := slices.ContainsFunc(m.Aliases, func(alias string) bool { return strings.HasPrefix(alias, w.Value+"=") })
-		return w.Code == oncelog.WarnRemoved || hasAlias && w.Parameter != "where"
-	})
+	return withEachTopic(ctx, log, nil, m, warnings)
 }
 
 // Change is like [Meter] for a new revision. Its events have arrived, so it also warns of conditions that none of them meets.
 func Change(ctx context.Context, log *client.Client, from, to *oncelog.Meter, newest uint64) []oncelog.Warning {
 	newest = lastOf(ctx, log, to.Topics, newest)
-	unconditional := *to
-	unconditional.Where = nil
-	all, errAll := scanNewest(ctx, log, &unconditional, newest)
-	left, errLeft := scanNewest(ctx, log, to, newest)
-	if errAll == nil && errLeft == nil && all.Count > 0 && left.Count == 0 {
-		return []oncelog.Warning{{
-			Parameter: "where", Value: strings.Join(to.Where, ", "),
-			Detail: "none of the meter's newest events would count; check the spelling",
-		}}
+	left, err := scanNewest(ctx, log, to, newest)
+	counted, _ := scanNewest(ctx, log, from, newest)     // without it, there are only more warnings
+	warnings := without(left.Warnings, counted.Warnings) // the change isn't to blame for those
+	if err != nil || left.Count > 0 {
+		return withEachTopic(ctx, log, from, to, warnings)
 	}
-	counted, _ := scanNewest(ctx, log, from, newest) // without it, there are only more warnings
-	return slices.DeleteFunc(Meter(ctx, log, to, newest), func(w oncelog.Warning) bool {
-		return slices.Contains(counted.Warnings, w) // the change isn't to blame
-	})
+	// Without events, every field is unknown. But a misspelled topic can never be removed.
+	warnings = slices.DeleteFunc(warnings, func(w oncelog.Warning) bool { return w.Code != oncelog.WarnUnknownTopic })
+	if hasEvents(ctx, log, to.Topics, nil, newest) {
+		warnings = append(warnings, aboutConditions(to, "none of the meter's newest events would count; check the spelling"))
+	}
+	return warnings
+}
+
+// withEachTopic adds the warnings about single topics, which the events of a meter's other topics hide. from is nil for
+// a new meter.
+func withEachTopic(ctx context.Context, log *client.Client, from, to *oncelog.Meter, whole []oncelog.Warning) []oncelog.Warning {
+	// A prefix can select thousands of topics.
+	const maxTopics, maxWarnings = 50, 10
+	topics, _ := log.Topics(ctx)
+	var added, kept []oncelog.TopicStats
+	for _, t := range topics {
+		if from != nil && from.Topics.Match(t.Topic) {
+			kept = append(kept, t)
+		} else if to.Topics.Match(t.Topic) {
+			added = append(added, t)
+		}
+	}
+	topics = slices.Concat(added, kept)
+	var more []oncelog.Warning
+	for i, t := range topics[:min(len(topics), maxTopics)] {
+		found := judgeTopic(ctx, log, *to, t, from != nil)
+		if len(found) > 0 && i >= len(added) {
+			found = without(found, judgeTopic(ctx, log, *from, t, true))
+		}
+		for _, w := range found {
+			if !slices.ContainsFunc(whole, func(old oncelog.Warning) bool { return old.Parameter == w.Parameter && old.Value == w.Value }) {
+				w.Detail = "in the topic " + t.Topic + ", " + w.Detail
+				more = append(more, w)
+			}
+		}
+	}
+	return append(whole, more[:min(len(more), maxWarnings)]...)
+}
+
+// judgeTopic returns the reasons why a topic would be free. Without expectsMatch, conditions that select nothing are only
+// a reason if they look wrong, because a new meter may count rare errors.
+func judgeTopic(ctx context.Context, log *client.Client, m oncelog.Meter, t oncelog.TopicStats, expectsMatch bool) []oncelog.Warning {
+	m.Topics = oncelog.TopicPatterns{t.Topic}
+	totals, err := scanNewest(ctx, log, &m, t.LastID)
+	if err != nil || totals.Count > 0 {
+		return slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Value != m.Sum && w.Parameter != "by" })
+	}
+	looksWrong := slices.ContainsFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Parameter == "where" })
+	// A condition such as topic!=batch excludes a topic on purpose.
+	onTopic := slices.DeleteFunc(slices.Clone(m.Where), func(condition string) bool { return !hasField(condition, "topic") })
+	if (expectsMatch || looksWrong) && hasEvents(ctx, log, m.Topics, onTopic, t.LastID) {
+		return []oncelog.Warning{aboutConditions(&m, "none of the newest events would count; check that they have these fields")}
+	}
+	return nil
+}
+
+func aboutConditions(m *oncelog.Meter, detail string) oncelog.Warning {
+	return oncelog.Warning{Parameter: "where", Value: strings.Join(m.Where, ", "), Detail: detail}
+}
+
+func hasEvents(ctx context.Context, log *client.Client, topics oncelog.TopicPatterns, where []string, newest uint64) bool {
+	totals, err := scanNewest(ctx, log, &oncelog.Meter{Topics: topics, Where: where}, newest)
+	return err == nil && totals.Count > 0
 }
 
 // lastOf returns the position of the last event of some topics, which a busy topic may have left far behind. If that is
@@ -62,5 +112,11 @@ func scanNewest(ctx context.Context, log *client.Client, m *oncelog.Meter, newes
 	a := m.AggregationFor(&oncelog.MeterQuery{Also: true})
 	a.Allowed = m.Topics
 	a.After = max(newest, sample) - sample
-	return log.Aggregate(ctx, a, oncelog.Stale)
+	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
+	totals.Warnings = slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool {
+		// A scan ignores aliases, so it misses an amount that has been renamed.
+		hasAlias := slices.ContainsFunc(m.Aliases, func(alias string) bool { return strings.HasPrefix(alias, w.Value+"=") })
+		return w.Code == oncelog.WarnRemoved || hasAlias && w.Parameter != "where"
+	})
+	return totals, err
 }

@@ -86,6 +86,7 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 		return nil
 	}
 	sayEachWarning(c, preview.ChangeWarnings(&old.Meter, &m.Meter))
+	warnOfKeys(ctx, c, log, old.Topics, m.Topics)
 	sayWarnings(c, preview.Change(ctx, log, &old.Meter, &m.Meter, m.Revisions[len(m.Revisions)-1].After))
 	return nil
 }
@@ -164,6 +165,12 @@ func sayLastChange(c *console.Console, m *oncelog.MeterStatus, position uint64) 
 		c.Say("%s was changed after position %d; this lists its revisions:", m.Name, last.After)
 		c.Say("  %s", cli.MeterCommand("change", m.Name))
 	}
+}
+
+// warnOfKeys warns if keys can expire in the topics that a meter gains.
+func warnOfKeys(ctx context.Context, c *console.Console, log *client.Client, from, to oncelog.TopicPatterns) {
+	rules, _ := log.Retention(ctx) // an error only costs the warning
+	sayEachWarning(c, preview.KeyWarnings(rules, from, to))
 }
 
 func sayEachWarning(c *console.Console, warnings []string) {

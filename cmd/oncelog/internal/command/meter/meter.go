@@ -399,6 +399,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	})
 	sayWhatABalanceLacks(c, &status)
 	sayLastChange(c, &status, 0)
+	warnOfKeys(ctx, c, log, nil, status.Topics)
 	sayWarnings(c, preview.Meter(ctx, log, &status.Meter, status.Earlier))
 	return nil
 }

@@ -41,6 +41,7 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 		{"--protect", `^$`},
 		{"--alias ''", `^warning: an event with only cost now adds nothing to usd`},
 	} {
+		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet --dry-run "+c[0]).err, c[0])
 		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet "+c[0]).err, c[0])
 	}
 	const revisions = `after  topics        where          aliases
@@ -70,6 +71,7 @@ the meter wallet is protected against removal
 		"--where a=1 --where ''":    "can't be combined",
 		"--protect false":           `unexpected argument "false"`,
 	} {
+		assert.Contains(t, run(cli.ExitUsage, "meter change wallet --dry-run "+flags).err, want, flags)
 		assert.Contains(t, run(cli.ExitUsage, "meter change wallet "+flags).err, want, flags)
 	}
 	require.Equal(t, revisions, run(cli.ExitGood, "meter change wallet").out)
@@ -89,6 +91,19 @@ the meter wallet is protected against removal
 	for _, typo := range []string{"stauts<400", "stauts<300"} {
 		assert.Contains(t, run(cli.ExitGood, "meter change wallet --where "+typo).err, "check the spelling")
 	}
+}
+
+func TestADryRunFindsAMisspelledTopicOfAnEmptyMeter(t *testing.T) {
+	t.Parallel()
+	run := runsAtNewNode(t)
+	run(cli.ExitGood, createWallet)
+	run(cli.ExitGood, "meter thresholds wallet --notices billing --balance 1")
+	run(cli.ExitGood, "publish -t batch {}")
+	tried := run(cli.ExitGood, "meter change wallet --topic usage,bacth --dry-run -o json")
+	require.Regexp(t, `"bacth": there is no such topic.*batch`, tried.err)
+	require.JSONEq(t, `{"dry_run":true,"meter":"wallet","differs":true}`, tried.out)
+	require.Contains(t, run(cli.ExitGood, "meter change wallet --topic usage --dry-run").out, "wouldn't change")
+	require.Contains(t, run(cli.ExitUsage, "meter change wallet --topic usage,billing --dry-run").err, "notices")
 }
 
 func TestNoCommandRemovesAProtectedMeter(t *testing.T) {

@@ -6,8 +6,40 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
+
+// Revision returns a meter's definition after a change, or nil if that stays. It rejects what a node would.
+func Revision(old *oncelog.MeterStatus, change oncelog.MeterChange) (*oncelog.Meter, error) {
+	m, err := compile(&old.Meter)
+	if err != nil {
+		return nil, err
+	}
+	change.Protected = nil
+	changed, err := m.Changed(change, 0)
+	if err != nil || changed == m {
+		return nil, err
+	}
+	switch doubts := without(query.MeterDoubts(&changed.Meter), query.MeterDoubts(&old.Meter)); {
+	case len(doubts) > 0:
+		return nil, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
+	case !old.Thresholds.IsZero() && changed.Topics.Match(old.Thresholds.Notices):
+		return nil, meter.Invalid("topics", old.Thresholds.Notices, "the meter would count its own notices")
+	case len(old.Revisions) >= oncelog.MaxMeterRevisions:
+		return nil, meter.Invalid("", "", "would exceed the limit on revisions; create a new meter instead")
+	}
+	return &changed.Meter, nil
+}
+
+// compile returns a meter as a node has it after its creation.
+func compile(m *oncelog.Meter) (*meter.Meter, error) {
+	definition, err := meter.Define(m)
+	if err != nil {
+		return nil, err
+	}
+	return meter.Decode(0, definition)
+}
 
 // ChangeWarnings returns a sentence for each risk of a meter's change, which can lock out readers, or cost money.
 func ChangeWarnings(from, to *oncelog.Meter) (all []string) {

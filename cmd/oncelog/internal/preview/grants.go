@@ -9,7 +9,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // GrantFindings describes the stored grants that a new balance wouldn't count. Each text is "" if there are none.
@@ -54,11 +53,7 @@ func describeLeftOut(ctx context.Context, log *client.Client, topic oncelog.Topi
 }
 
 func describeFaulty(ctx context.Context, log *client.Client, m *oncelog.Meter) (string, error) {
-	definition, err := meter.Define(m)
-	if err != nil {
-		return "", err
-	}
-	balance, err := meter.Decode(0, definition)
+	balance, err := compile(m)
 	if err != nil {
 		return "", err
 	}

@@ -24,7 +24,7 @@ type changeOptions struct {
 	cli.ClientOptions
 	flags                  *pflag.FlagSet
 	topics, where, aliases []string
-	protect                bool
+	protect, dryRun        bool
 }
 
 func newChange(c *console.Console) *cobra.Command {
@@ -38,12 +38,13 @@ timestamps. Totals, balances, holds, thresholds and statements stay.
 
 Each flag replaces its whole list, and whatever you leave out stays. Topics can
 only be added: to stop counting one, use a condition such as 'topic!=batch'.
-Without flags, the command lists the meter's revisions.
+So try a change with --dry-run first. Without flags, the command lists the
+meter's revisions.
 
 Before you exclude events, stop sending limits with them, and refund any wrong
 charges. Any change, including --protect, prevents a downgrade to 0.9.0.`,
 		Example: `  oncelog meter change wallet --protect
-  oncelog meter change wallet --topic usage,batch
+  oncelog meter change wallet --topic usage,batch --dry-run
   oncelog meter change wallet --alias usd=cost
   oncelog meter change wallet --where 'status<400'`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.run(ctx, c, log, name) })
@@ -55,6 +56,7 @@ charges. Any change, including --protect, prevents a downgrade to 0.9.0.`,
 	o.flags.StringArrayVar(&o.where, "where", nil, "only count events that meet a `condition`; repeat it for more, or give '' for none")
 	flagtype.ListVar(o.flags, &o.aliases, "alias", aliasHelp+"; '' for none")
 	o.flags.BoolVar(&o.protect, "protect", false, "reject the meter's removal, until you use --protect=false")
+	o.flags.BoolVar(&o.dryRun, "dry-run", false, "only check the change, and print its warnings")
 	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&o.Targets, cli.TopicNames)) // the flag exists
 	return cmd
 }
@@ -74,6 +76,8 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 		return showRevisions(c, o.Output, &old)
 	case !old.Ready: // the request would be retried until its timeout
 		return whyNotReady(&old)
+	case o.dryRun:
+		return o.try(ctx, c, log, &old, change)
 	}
 	m, err := log.ChangeMeter(ctx, name, change)
 	if err != nil {
@@ -82,13 +86,40 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 	if err := showRevisions(c, o.Output, &m); err != nil {
 		return err
 	}
-	if len(m.Revisions) <= len(old.Revisions) {
-		return nil
+	if len(m.Revisions) > len(old.Revisions) {
+		warnOfRevision(ctx, c, log, &old.Meter, &m.Meter)
 	}
-	sayEachWarning(c, preview.ChangeWarnings(&old.Meter, &m.Meter))
-	warnOfKeys(ctx, c, log, old.Topics, m.Topics)
-	sayWarnings(c, preview.Change(ctx, log, &old.Meter, &m.Meter, m.Revisions[len(m.Revisions)-1].After))
 	return nil
+}
+
+// try is run for --dry-run.
+func (o *changeOptions) try(
+	ctx context.Context, c *console.Console, log *client.Client, old *oncelog.MeterStatus, change oncelog.MeterChange,
+) error {
+	revised, err := preview.Revision(old, change)
+	if err != nil {
+		return withChangeFlags(err)
+	}
+	if revised != nil {
+		warnOfRevision(ctx, c, log, &old.Meter, revised)
+	}
+	switch differs := revised != nil || change.Protected != nil && o.protect != old.Protected; {
+	case o.Output == cli.OutputJSON:
+		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": old.Name, "differs": differs})
+	case differs:
+		c.Print("nothing was changed; to change the meter %s, leave out --dry-run", old.Name)
+	default:
+		c.Print("the meter %s wouldn't change", old.Name)
+	}
+	return nil
+}
+
+func warnOfRevision(ctx context.Context, c *console.Console, log *client.Client, from, to *oncelog.Meter) {
+	sayEachWarning(c, preview.ChangeWarnings(from, to))
+	warnOfKeys(ctx, c, log, from.Topics, to.Topics)
+	if stats, err := log.Stats(ctx, oncelog.Linearizable); err == nil {
+		sayWarnings(c, preview.Change(ctx, log, from, to, stats.Unique))
+	}
 }
 
 // change returns the request for the flags.

@@ -3,11 +3,13 @@ package acceptance
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // meteredNode starts a node with three events, and a monthly meter that counts them. It returns a
@@ -114,4 +116,24 @@ func TestSkippedEventsBelongToTheWholeMeter(t *testing.T) {
 	want("meter create tokens -t usage --sum tokens --by customer", cli.ExitGood)
 	want(`publish -t usage {"customer":"bolt"}`, cli.ExitGood)
 	want("meter show tokens --where customer=acme", cli.ExitGood, "in the whole meter, ")
+}
+
+func TestMeterShowOnlyPointsAtEventsThatExist(t *testing.T) {
+	t.Parallel()
+	run := runsAtNewNode(t)
+	run(cli.ExitGood, createWallet)
+	run(cli.ExitGood, `publish -t usage {"customer":"acme"}`)
+	run(cli.ExitGood, `publish -t grant {"customer":"acme","usd":1,"expires":"never"}`)
+	run(cli.ExitGood, `publish -t usage {"customer":"acme","usd":1}`)
+	run(cli.ExitGood, "meter create euros -t grant --sum eur")
+	require.Contains(t, run(cli.ExitGood, "meter show wallet").err, `see "oncelog get 1"`)
+	run(cli.ExitGood, "retention set usage --max-events 1")
+	testenv.Eventually(t, func() bool {
+		return run(cli.ExitGood, "aggregate usage -o csv").out == "count\n1\n"
+	}, time.Minute, 50*time.Millisecond)
+	require.Contains(t, run(cli.ExitGood, "meter show euros").err, `see "oncelog get 2"`)
+	run(cli.ExitGood, "erase 2 --yes")
+	for _, line := range []string{"meter show wallet", "meter statement wallet", "meter show euros"} {
+		require.Regexp(t, "1 event had no number.*has been removed", run(cli.ExitGood, line).err)
+	}
 }

@@ -396,7 +396,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	c.Print("the meter %s is ready", m.Name)
 	sayMeterNotes(c, &status.Meter, &oncelog.Totals{
 		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
-	})
+	}, pointerTo(ctx, log, oncelog.Linearizable))
 	sayWhatABalanceLacks(c, &status)
 	sayLastChange(c, &status, 0)
 	warnOfKeys(ctx, c, log, nil, status.Topics)

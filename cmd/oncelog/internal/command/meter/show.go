@@ -2,6 +2,8 @@ package meter
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -102,7 +104,7 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if m.IsBalance() && o.at != "" && o.at != "now" {
 		c.Say("--at only selects the valid allowances; all amounts are the current ones")
 	}
-	sayMeterNotes(c, &m.Meter, &totals)
+	sayMeterNotes(c, &m.Meter, &totals, pointerTo(ctx, log, consistency))
 	return nil
 }
 
@@ -155,22 +157,22 @@ func (o *meterShowOptions) parseTimes(zoneName string) error {
 
 // sayMeterNotes prints a sentence for everything that a meter's totals leave out. The meter doesn't know
 // which groups those events belong to, so no sentence may seem to be about the selected ones.
-func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
+func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals, pointTo func(id uint64) string) {
 	for _, s := range t.Skipped {
 		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
-			c.Say(`in the whole meter, %s couldn't be added to a balance; see "oncelog get %d"`,
-				english.Count(s.Count, "stored grant"), s.FirstID)
+			c.Say(`in the whole meter, %s couldn't be added to a balance; %s`,
+				english.Count(s.Count, "stored grant"), pointTo(s.FirstID))
 			continue
 		}
 		if s.Field == oncelog.SkippedLate && m.Sum != s.Field && !slices.Contains(m.By, s.Field) {
-			sayLateEvents(c, s, t.Warnings)
+			sayLateEvents(c, s, t.Warnings, pointTo)
 			continue
 		}
-		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`
+		format := `in the whole meter, %s had no number in %q; %s`
 		if slices.Contains(m.By, s.Field) {
-			format = `in the whole meter, the totals leave out %s with more than 255 bytes in %q; see "oncelog get %d"`
+			format = `in the whole meter, the totals leave out %s with more than 255 bytes in %q; %s`
 		}
-		c.Say(format, english.Count(s.Count, "event"), s.Field, s.FirstID)
+		c.Say(format, english.Count(s.Count, "event"), s.Field, pointTo(s.FirstID))
 	}
 	if t.OtherGroups > 0 {
 		c.Say("%s", cli.TopNote(m.Sum, t.OtherGroups))
@@ -185,9 +187,21 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 
 // sayLateEvents only mentions late events if a read reaches back to expired windows. They belong to no other window, and
 // their count never decreases, so one import of old events would otherwise cast doubt on every later read.
-func sayLateEvents(c *console.Console, late oncelog.Skipped, warnings []oncelog.Warning) {
+func sayLateEvents(c *console.Console, late oncelog.Skipped, warnings []oncelog.Warning, pointTo func(id uint64) string) {
 	if slices.ContainsFunc(warnings, func(w oncelog.Warning) bool { return w.Code == oncelog.WarnExpired }) {
-		c.Say(`these totals aren't affected, but %s arrived after the window had expired; see "oncelog get %d"`,
-			english.Count(late.Count, "event"), late.FirstID)
+		c.Say(`these totals aren't affected, but %s arrived after the window had expired; %s`,
+			english.Count(late.Count, "event"), pointTo(late.FirstID))
+	}
+}
+
+// pointerTo returns a function that says where to find the first of some skipped events. A meter outlives its events.
+func pointerTo(ctx context.Context, log *client.Client, c oncelog.Consistency) func(id uint64) string {
+	return func(id uint64) string {
+		for _, err := range log.Events(ctx, oncelog.Query{After: id - 1, Before: id + 1}, c) {
+			if !errors.Is(err, oncelog.ErrTrimmed) { // after any other error, the event may still exist
+				return fmt.Sprintf(`see "oncelog get %d"`, id)
+			}
+		}
+		return fmt.Sprintf("the first one, at position %d, has been removed", id)
 	}
 }

@@ -76,7 +76,7 @@ func (o *statementOptions) show(ctx context.Context, c *console.Console, log *cl
 		c.Say("%s is still open, so these figures can change", s.Month)
 	}
 	sayLastChange(c, &m, s.After+1) // A single scan then can't confirm the month's usage.
-	sayMeterNotes(c, &m.Meter, &oncelog.Totals{Skipped: m.Skipped, Removed: m.Removed, Erased: m.Erased})
+	sayMeterNotes(c, &m.Meter, &oncelog.Totals{Skipped: m.Skipped, Removed: m.Removed, Erased: m.Erased}, pointerTo(ctx, log, consistency))
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -47,6 +48,11 @@ func (s *Server) warnerFor(w http.ResponseWriter, r *http.Request, q oncelog.Que
 		// A client that has closed its sending side still gets a response.
 		ctx, reviewed := untilClientLeaves(context.WithoutCancel(r.Context()), r)
 		defer reviewed()
-		wire.SetWarnings(w.Header(), s.review(ctx, a))
+		warnings := s.review(ctx, a)
+		// "oncelog erase" stops at any warning. It always sends a time of day, so only a bare date gets this one.
+		if _, err := time.Parse(time.DateOnly, asked.Get("until")); err == nil {
+			warnings = append(warnings, query.LastDayWarnings(q.Since, q.Until, a.Zone)...)
+		}
+		wire.SetWarnings(w.Header(), warnings)
 	})
 }

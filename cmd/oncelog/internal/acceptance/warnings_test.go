@@ -1,9 +1,12 @@
 package acceptance
 
 import (
+	"net/http"
+	"net/http/httputil"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
@@ -47,4 +50,36 @@ func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
 	// It's safe to repeat an erasure, even if no event has the field afterwards.
 	require.Contains(t, typed("erase --yes --where tags[]!=trial --where secret").out, "erased 1 event\n")
 	require.Equal(t, "erased 0 events\n", typed("erase --yes --where tags[]!=trial --where secret").out)
+}
+
+func TestAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	warnings := func(line string) int {
+		r := do(t, "", strings.Fields(line+" --targets "+address)...)
+		require.Equal(t, cli.ExitGood, r.status, "%s: %s", line, r.err)
+		return strings.Count(r.err, "write 2026-11-01")
+	}
+	warnings("publish -t a {} --timestamp 2026-10-05")
+	warnings("meter create daily -t a --window day --zone Europe/Berlin")
+	const short = " --since 2026-10-01 --until 2026-10-31"
+	for _, read := range []string{"events", "aggregate", "aggregate --zone Asia/Tokyo", "meter show daily"} {
+		assert.Equal(t, 1, warnings(read+short), read)
+		assert.Zero(t, warnings(read+" --since 2026-10-01 --until 2026-11-01"), read)
+		assert.Zero(t, warnings(read+" --since 2026-10-02 --until 2026-10-31"), read)
+	}
+	for _, path := range []string{"/events", "/aggregate"} {
+		res, err := http.Get(address + path + "?since=2026-10-01&until=2026-10-31&zone=Asia/Tokyo")
+		require.NoError(t, err)
+		response, err := httputil.DumpResponse(res, true)
+		require.NoError(t, err)
+		assert.Contains(t, string(response), "write 2026-11-01", path)
+	}
+	files := t.TempDir()
+	assert.Equal(t, 1, warnings("export --dir "+files+short))
+
+	// These commands stop at any warning, and their released versions send the same requests.
+	erased := do(t, "", strings.Fields("export erase "+files+" --topic a --yes"+short)...)
+	require.Equal(t, cli.ExitGood, erased.status, erased.err)
+	require.Zero(t, warnings("erase --topic a --yes"+short))
 }

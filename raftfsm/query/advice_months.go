@@ -1,0 +1,28 @@
+package query
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// The warnings in this file aren't among the [Doubts], because those stop an erasure, or the creation of a meter.
+
+// LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month.
+func LastDayWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
+	if since.IsZero() || !until.After(since) {
+		return nil
+	}
+	zone, err := LoadZone(zoneName)
+	if err != nil {
+		return nil
+	}
+	beginsMonth := func(t time.Time) bool { return t.Month() != t.Add(-time.Nanosecond).Month() }
+	next := until.In(zone).AddDate(0, 0, 1)
+	if !beginsMonth(since.In(zone)) || !beginsMonth(next) {
+		return nil
+	}
+	detail := fmt.Sprintf("it's exclusive, so the month's last day is left out; for the whole month, write %s", next.Format(time.DateOnly))
+	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: until.In(zone).Format(time.DateOnly), Detail: detail}}
+}

@@ -33,8 +33,11 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	}
 	require.Contains(t, said("meter"), "per minute, kept for 5h")
 	require.Contains(t, said("meter create rpm -t call --window 1m --keep 1h"), "still has --keep 5h; this changes it: oncelog meter keep rpm 1h")
-	require.NotContains(t, said("meter create rpm -t call --window 1m --keep 300m"), "still has")
+	require.NotContains(t, said("meter create rpm -t call --window 1m --keep 300m"), "warning")
+	require.NotContains(t, said("meter create fine -t other --window minute --keep 1y"), "warning")
 	for _, months := range []string{
+		"apply --dry-run " + saveDefinitions(t, "[meter.budget]\ntopic = 'other'\nwindow = '3m'\nkeep = '1y'"),
+		"meter create budget -t other --window 1m --keep 1y",
 		"meter create monthly -t other --window month --keep 18m", "meter keep monthly 18m --dry-run", "meter keep rpm 1y6m --dry-run",
 		"retention set other --max-age 1y6m --dry-run", "retention set other --max-age 1y --keep-keys 1y6m --dry-run",
 	} {

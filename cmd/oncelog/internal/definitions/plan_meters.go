@@ -115,7 +115,7 @@ func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
 func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) []oncelog.Warning {
 	has := p.state.meter(want.Name)
 	if has == nil {
-		return preview.Meter(ctx, log, &want, p.state.stats.Unique)
+		return append(query.WindowWarnings(&want), preview.Meter(ctx, log, &want, p.state.stats.Unique)...)
 	}
 	want = revised(has.Meter, want)
 	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {

@@ -286,6 +286,7 @@ removed balance back, or replaces one without a pause. Use the position that
 			return err
 		}
 		sayEachWarning(c, slices.Concat(sum.warnings(), keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
+		sayWarnings(c, query.WindowWarnings(&m))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()

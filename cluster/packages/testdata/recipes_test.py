@@ -134,6 +134,40 @@ class AKnownCostInOneStep(Recipe):
         self.assertEqual(self.months(), {"01": 4950, "02": 100})
 
 
+class AnAutomaticTopUp(Recipe):
+    code = code_of("balances.md") + code_of("notices.md")
+
+    def setUp(self):
+        super().setUp()
+        self.charges = {}
+        self.page["charge_card"] = self.charge_card
+
+    def charge_card(self, customer, usd, key):
+        self.charges[key] = usd
+        interruption, self.during_work = self.during_work, lambda: None
+        interruption()
+
+    def hold(self, usd):
+        return self.log.hold("usage", {"customer": self.customer, "usd": usd}, limits={"wallet": 0})
+
+    def test_a_refused_hold_fits_afterwards(self):
+        self.call("top_up", self.customer, 1)
+        for charges, usd in enumerate((5, 30), 1):  # after a small first purchase, and then far above the threshold
+            self.assertRaises(oncelog.OverLimit, self.hold, usd)
+            for _ in range(2):
+                self.call("refill", usd)
+            self.hold(usd).settle({"usd": usd})
+            self.assertEqual(len(self.charges), charges)
+
+    def test_a_crash_a_race_and_a_repeated_notice_charge_once(self):
+        self.during_work = mock.Mock(side_effect=TimeoutError)
+        self.assertRaises(TimeoutError, self.call, "refill")
+        self.during_work = lambda: self.call("refill")
+        for _ in range(2):
+            self.call("refill")
+        self.assertEqual((sum(self.charges.values()), self.call("balance")), (20, 21))
+
+
 class ABalance(Recipe):
     code = code_of("balances.md") + Path("../../docs/examples/refund.py").read_text()
     spent = Decimal("0.4")

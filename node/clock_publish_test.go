@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -215,6 +217,31 @@ func TestOneWrongClockChangesNoBalance(t *testing.T) {
 				{"GET /meters/wallet/totals?at=now", "", 200, `"balance":"45"`},
 				{"GET /aggregate?since=1h&until=now", "", 200, `"count":1`},
 			})
+		}
+	})
+}
+
+// Users' tests move one clock for all nodes, and read a balance right afterwards.
+func TestClocksThatJumpDuringTheirComparisonStillAgree(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		var shared wrongClock
+		var responsesLeft atomic.Int64
+		n := startCluster(t, func(c *Config) {
+			c.Clock = func() time.Time {
+				now := shared.now()
+				if c.Name != "n1" && responsesLeft.Add(-1) == 0 {
+					shared.Add(int64(day))
+				}
+				return now
+			}
+		})[0]
+		for responses := range int64(6) { // a status may read the clock more than once
+			responsesLeft.Store(responses + 1)
+			n.askNodes(t.Context())
+			responsesLeft.Store(0)
+			synctest.Wait()
+			require.WithinDuration(t, shared.now(), n.agreedTime(), time.Minute)
 		}
 	})
 }

@@ -3,13 +3,13 @@
 package senders
 
 import (
-	"net/http"
-	"errors"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"testing"
@@ -52,7 +52,7 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 			stopped := make(chan error, 1)
 			if s.stopAfter > 0 {
 				n := c.Nodes()[0]
-go func() { stopped <- errors.Join(awaitStored(t.Context(), n, topic, s.stopAfter), n.Stop(t.Context())) }()
+				go func() { stopped <- errors.Join(awaitStored(t.Context(), n, topic, s.stopAfter), n.Stop(t.Context())) }()
 			}
 			o := s.post(t, conn, api, token.Text, topic)
 			if s.stopAfter > 0 {

@@ -1,14 +1,20 @@
 package node
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/raftlog"
 )
 
 const slowWrite = 200 * time.Millisecond
@@ -28,7 +34,7 @@ func saysSlow(t *testing.T, n *Node) bool {
 func TestALeaderWithASlowDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
-		nodes := startCluster(t, func(c *Config) { c.DisableSlowHandover = false })
+		nodes := startCluster(t, withHandovers)
 		slow, others := leaderOf(t, nodes)
 		loads := []*load{startLoad(t, others[0].Node, "a-"), startLoad(t, others[1].Node, "b-")}
 		begin := time.Now()
@@ -77,5 +83,51 @@ func TestANodeThatOnlyGossipMissesIsNotCalledStopped(t *testing.T) {
 		view := awaitStatus(t, others[0].Node, advises(leader.c.Name+" is running, but gossip from"))
 		require.Equal(t, leader.c.Name, view.Leader)
 		require.NotContains(t, view.Health.Advice, leader.c.Name+" last responded")
+	})
+}
+
+func withHandovers(c *Config) { c.DisableSlowHandover = false }
+
+// trickle publishes single events through a node, with a pause after each, until the test ends.
+func trickle(t *testing.T, n *Node, pause time.Duration) {
+	var publishing sync.WaitGroup
+	t.Cleanup(publishing.Wait)
+	publishing.Go(func() {
+		for i := 0; sleep.For(t.Context(), pause); i++ {
+			_, _ = n.publish(t.Context(), []oncelog.Event{someEvent(fmt.Sprint("trickle-", i))})
+		}
+	})
+}
+
+// unevenDisk takes 60 ms for 2% of its writes.
+type unevenDisk struct {
+	raftlog.Store
+	random *rand.Rand
+}
+
+func (d unevenDisk) StoreLogs(logs []*raft.Log) error {
+	if d.random.IntN(50) == 0 {
+		time.Sleep(60 * time.Millisecond)
+	}
+	return d.Store.StoreLogs(logs)
+}
+
+// Package pace tries many more cases, for days.
+func TestEqualDisksWithOutliersKeepTheirLeader(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, withHandovers, func(c *Config) {
+			random := rand.New(rand.NewPCG(uint64(len(c.Join)), 0))
+			c.disk = func(s raftlog.Store) raftlog.Store { return unevenDisk{s, random} }
+		})
+		leader, _ := leaderOf(t, nodes)
+		trickle(t, leader.Node, 100*time.Millisecond)
+		for range 30 {
+			time.Sleep(2 * time.Second)
+			view, err := leader.Cluster(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, oncelog.Good, view.Health.Tone, view.Health.Advice)
+			require.Equal(t, leader.c.Name, view.Leader)
+		}
 	})
 }

@@ -3,7 +3,7 @@
 // Each voter times its log's writes and its round trips to the other voters (timer.go, probe.go). Once per round,
 // each node collects these reports (watch.go). The rest is pure, and has no clock or goroutine:
 //
-//  1. round.go estimates how long a commit would take under each voter.
+//  1. round.go estimates how long a commit would take under each voter, and outliers.go decides which disks count.
 //  2. verdict.go compares the voters in pairs over the last rounds, and links.go finds broken links.
 //  3. judge.go decides whether this node hands over leadership, and to whom.
 //

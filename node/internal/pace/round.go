@@ -31,6 +31,7 @@ type Report struct {
 	// Disk is how long the latest writes to the log took, or 0 before the first one. DiskAge is the time since then.
 	Disk    time.Duration `json:"disk"`
 	DiskAge time.Duration `json:"disk_age"`
+	Tally   Tally         `json:"tally"`
 	// Stall is how late the node's timers fire, because it has to wait for a CPU.
 	Stall time.Duration `json:"stall"`
 	// Links has an entry for each other voter.
@@ -127,14 +128,14 @@ func (r round) estimate(leader uuid.UUID, disk disks) estimate {
 }
 
 // estimatePair returns estimates that can be compared. If the rival hasn't written lately, its disk isn't known to be
-// fast, so only the links count.
-func (r round) estimatePair(id, rival uuid.UUID) (own, other estimate) {
+// fast, so only the links count. The rival's estimate includes all outliers, so noise never causes a handover.
+func (r round) estimatePair(id, rival uuid.UUID, faulty disks) (own, other estimate) {
 	// While the leader's disk stalls, the followers get nothing to write. So their earlier writes count.
 	wasFaster := r.wroteWithin(rival, keptRounds) && r.currentDisk(id) > factor*r.lastDisk(rival)
 	if !r.wroteWithin(rival, 1) && !wasFaster {
 		return r.estimate(id, noDisks), r.estimate(rival, noDisks)
 	}
-	own, other = r.estimate(id, r.currentDisk), r.estimate(rival, r.currentDisk)
+	own, other = r.estimate(id, faulty), r.estimate(rival, r.currentDisk)
 	other.disk = r.lastDisk(rival)
 	return own, other
 }

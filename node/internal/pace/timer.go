@@ -17,7 +17,8 @@ type Reading struct {
 
 // Timer measures an operation, of which only one runs at a time. Any goroutine may read it.
 type Timer struct {
-	round time.Duration
+	scale Scale
+	now   func() time.Time
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -27,6 +28,10 @@ type Timer struct {
 	ended time.Time
 	// slots divide the last round, the newest one first.
 	slots [8]slot
+	tally Tally
+	// streakAt is when streak was last complete.
+	streak   streak
+	streakAt time.Time
 }
 
 type slot struct {
@@ -36,7 +41,7 @@ type slot struct {
 }
 
 // NewTimer returns a timer without any operations.
-func NewTimer(s Scale) *Timer { return &Timer{round: s.Round} }
+func NewTimer(s Scale) *Timer { return &Timer{scale: s, now: time.Now} }
 
 // partBytes is the size of a full entry of the Raft log.
 const partBytes = 512 << 10
@@ -46,7 +51,7 @@ const partBytes = 512 << 10
 func (t *Timer) Begin(size int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.began = time.Now()
+	t.began = t.now()
 	t.parts = max(1, size/partBytes)
 }
 
@@ -68,13 +73,14 @@ func (t *Timer) running() time.Duration {
 	if t.began.IsZero() {
 		return 0
 	}
-	return time.Since(t.began) / time.Duration(t.parts)
+	return t.now().Sub(t.began) / time.Duration(t.parts)
 }
 
 func (t *Timer) add(took time.Duration) {
 	took = max(took, 1) // a Mean of 0 would mean that nothing was measured
-	t.began, t.ended = time.Time{}, time.Now()
-	if t.ended.Sub(t.slots[0].began) >= t.round/time.Duration(len(t.slots)) {
+	t.began, t.ended = time.Time{}, t.now()
+	if t.ended.Sub(t.slots[0].began) >= t.scale.Round/time.Duration(len(t.slots)) {
+		t.tally.fade(float64(t.ended.Sub(t.slots[0].began)) / float64(t.scale.Round))
 		copy(t.slots[1:], t.slots[:])
 		t.slots[0] = slot{began: t.ended, least: took}
 	}
@@ -82,16 +88,34 @@ func (t *Timer) add(took time.Duration) {
 	s.least = min(s.least, took)
 	s.sum += float64(took)
 	s.squares += float64(took) * float64(took)
+
+	t.tally.Writes++
+	if took > t.scale.Floor {
+		t.tally.Long++
+	}
+	t.streak = t.streak.with(took, t.scale)
+	if t.streak.isComplete(t.scale) {
+		t.streakAt = t.ended
+	}
+}
+
+// Tally returns how common long operations are. The one in progress can complete a streak.
+func (t *Timer) Tally() Tally {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	tally := t.tally
+	tally.HadStreak = t.now().Sub(t.streakAt) < keptRounds*t.scale.Round || t.streak.with(t.running(), t.scale).isComplete(t.scale)
+	return tally
 }
 
 // Read returns the latest figures. They don't fade, because a pause after a failed probe would look like a recovery.
 func (t *Timer) Read() Reading {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := Reading{Least: t.slots[0].least, Age: time.Since(t.ended)}
+	r := Reading{Least: t.slots[0].least, Age: t.now().Sub(t.ended)}
 	var sum, squares float64
 	for _, s := range t.slots {
-		if s.sum > 0 && t.ended.Sub(s.began) < t.round {
+		if s.sum > 0 && t.ended.Sub(s.began) < t.scale.Round {
 			sum += s.sum
 			squares += s.squares
 			r.Least = min(r.Least, s.least)

@@ -48,7 +48,7 @@ type comparison struct{ own, other []estimate }
 
 func (h history) compare(id, rival uuid.UUID) (c comparison) {
 	for _, r := range h.common(id, rival) {
-		own, other := r.estimatePair(id, rival)
+		own, other := r.estimatePair(id, rival, h.faultyDisks(r))
 		c.own = append(c.own, own)
 		c.other = append(c.other, other)
 	}

@@ -102,7 +102,7 @@ func (w *Watch) Name(ctx context.Context, id uuid.UUID) {
 func (w *Watch) report() Report {
 	disk, found := w.Disk.Read(), w.findings.Load()
 	r := Report{
-		Disk: disk.Mean, DiskAge: disk.Age, Stall: w.stalls.Read().Mean, Links: make(map[uuid.UUID]Link),
+		Disk: disk.Mean, DiskAge: disk.Age, Tally: w.Disk.Tally(), Stall: w.stalls.Read().Mean, Links: make(map[uuid.UUID]Link),
 		MayLead: w.MayLead(), Rest: max(0, time.Until(found.restUntil)), Wait: found.wait,
 	}
 	w.mu.Lock()

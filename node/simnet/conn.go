@@ -129,6 +129,9 @@ func (c *conn) send(s segment) {
 		c.busyUntil = c.busyUntil.Add(time.Duration(len(s.data)) * time.Second / time.Duration(rate))
 	}
 	s.due = c.busyUntil.Add(c.host.net.travelTime(c.out))
+	if c.out.holdUp != nil {
+		s.due = s.due.Add(c.out.holdUp(len(s.data)))
+	}
 	c.peer.incoming = append(c.peer.incoming, s)
 	c.peer.unread += len(s.data)
 	c.peer.wakeAt(s.due)

@@ -42,6 +42,8 @@ type link struct {
 	delay     time.Duration
 	// bytesPerSecond limits each connection, unless it's 0.
 	bytesPerSecond int
+	// holdUp is nil, or returns an additional delay for a segment.
+	holdUp func(size int) time.Duration
 }
 
 // New returns a network whose jitter follows from seed. Call it inside the bubble, and before you register the
@@ -86,6 +88,14 @@ func (n *Network) Throttle(from, to string, bytesPerSecond int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.link(from, to).bytesPerSecond = bytesPerSecond
+}
+
+// HoldUp delays each segment that a connection carries from one host to another, until Heal. That can imitate packet
+// loss, a wrong MTU or a shared queue. Only one call of delay runs at a time.
+func (n *Network) HoldUp(from, to string, delay func(size int) time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.link(from, to).holdUp = delay
 }
 
 // Reset resets the connections between two hosts. Bytes that haven't been read are lost.

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/simnet"
 )
 
 const slowWrite = 200 * time.Millisecond
@@ -129,5 +130,36 @@ func TestEqualDisksWithOutliersKeepTheirLeader(t *testing.T) {
 			require.Equal(t, oncelog.Good, view.Health.Tone, view.Health.Advice)
 			require.Equal(t, leader.c.Name, view.Leader)
 		}
+	})
+}
+
+// holdUp delays the segments between a node and some others, in both directions.
+func holdUp(n *restartable, others []*restartable, delay func(size int) time.Duration) {
+	network, _ := networks.Load(n.t)
+	for _, other := range others {
+		network.(*simnet.Network).HoldUp(n.c.Name, other.c.Name, delay)
+		network.(*simnet.Network).HoldUp(other.c.Name, n.c.Name, delay)
+	}
+}
+
+func anotherRegion(int) time.Duration { return 32 * time.Millisecond }
+
+func (r *restartable) isLeading() bool { return r.group.State() == raft.Leader }
+
+func TestOneSlowWriteDoesNotDeposeANamedLeader(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t, withHandovers))
+		far := others[0]
+		holdUp(far, []*restartable{leader, others[1]}, anotherRegion)
+		time.Sleep(5 * time.Second)
+		handOver(t, leader.Node, far.c.Name)
+		time.Sleep(5 * time.Second)
+		far.faults.delay.Store(int64(slowWrite))
+		_, err := far.publish(t.Context(), []oncelog.Event{someEvent("slow")})
+		require.NoError(t, err)
+		far.faults.delay.Store(0)
+		time.Sleep(10 * time.Second)
+		require.True(t, far.isLeading())
 	})
 }

@@ -217,7 +217,13 @@ func (j *judge) isAsChosen() bool {
 		return false
 	}
 	since := j.history.last(j.choice.rounds)
-	if len(since) >= badRounds && since.ownCommit(j.self) > max(since.latest().Floor, factor*j.choice.commit) {
+	worse := 0
+	for _, r := range since {
+		if r.has(j.self) && r.estimate(j.self, since.faultyDisks(r)).commit > max(r.Floor, factor*j.choice.commit) {
+			worse++
+		}
+	}
+	if worse >= badRounds {
 		return false
 	}
 	return !slices.ContainsFunc(j.history.missed(j.self), func(id uuid.UUID) bool {

@@ -163,3 +163,19 @@ func TestOneSlowWriteDoesNotDeposeANamedLeader(t *testing.T) {
 		require.True(t, far.isLeading())
 	})
 }
+
+func TestALeaderThatHasLedWellDoesNotWaitToHandOver(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, withHandovers)
+		trickle(t, nodes[0].Node, 200*time.Millisecond)
+		for _, healthy := range []time.Duration{3 * time.Second, 20 * time.Second} {
+			time.Sleep(healthy)
+			leader, _ := leaderOf(t, nodes)
+			leader.faults.delay.Store(int64(slowWrite))
+			time.Sleep(8 * time.Second)
+			leader.faults.delay.Store(0)
+			require.False(t, leader.isLeading(), "after %s", healthy)
+		}
+	})
+}

@@ -69,7 +69,7 @@ func lastingSlowLinks(ctx context.Context, m *nemesis, random *rand.Rand) error 
 	return nil
 }
 
-// nodeToSlow usually returns the leader. After a handover, only the same node hands over again within ten minutes,
+// nodeToSlow usually returns the leader. After a handover, only the same node is sure to hand over again soon,
 // so nodeToSlow first tries to make that node the leader.
 func (m *nemesis) nodeToSlow(ctx context.Context, random *rand.Rand) *cluster.Node {
 	if random.IntN(5) == 0 {

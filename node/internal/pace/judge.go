@@ -16,6 +16,8 @@ const (
 	// restTime is how long the other nodes wait after one has handed over. If the leader's own work is what makes it
 	// slow, they would otherwise pass leadership around.
 	restTime = 10 * time.Minute
+	// provingRounds is how long a new leader must do well to show that its own work doesn't slow it down.
+	provingRounds = 20
 	// stuckRounds limits the pause between the attempts of a leader that commits nothing, so has no writes to pause.
 	stuckRounds = 30
 )
@@ -62,6 +64,15 @@ type judge struct {
 	backoff time.Duration
 	// choice is nil unless a person has named this node as the leader.
 	choice *choice
+	// tenure is empty unless this node leads.
+	tenure tenure
+}
+
+// tenure describes the time since a node became the leader.
+type tenure struct {
+	rounds int
+	// beganBadly is set if another voter was much better in one of the first provingRounds.
+	beganBadly bool
 }
 
 // choice describes a node at the time when a person named it as the leader.
@@ -80,11 +91,16 @@ type choice struct {
 func (j *judge) step(o observation) decision {
 	j.observe(o)
 	if !o.leads {
+		j.tenure = tenure{}
 		return decision{}
 	}
+	j.tenure.rounds++
 	better := j.betterLeaders()
 	if len(better) == 0 {
 		return decision{}
+	}
+	if j.tenure.rounds <= provingRounds {
+		j.tenure.beganBadly = true
 	}
 	// A voter that hasn't reported in this round may be gone.
 	d := decision{successors: slices.DeleteFunc(better, func(id uuid.UUID) bool { return !o.round.reports[id].MayLead })}
@@ -201,7 +217,7 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 		return &oncelog.HandoverWait{Reason: oncelog.WaitNoSuccessor}
 	case j.isAsChosen() && !d.isStuck:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitNamed}
-	case now.Before(j.restUntil) && !d.isStuck:
+	case now.Before(j.restUntil) && !d.isStuck && !j.hasNewFault(d.successors[0]):
 		return until(oncelog.WaitRecent, j.restUntil)
 	case now.Before(j.copyUntil) && !writesFail:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitCopy}
@@ -209,6 +225,15 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 		return until(oncelog.WaitRetry, retryAt)
 	}
 	return nil
+}
+
+// hasNewFault reports whether this node has led well, but now misses a voter, or is slow in every round.
+func (j *judge) hasNewFault(successor uuid.UUID) bool {
+	if j.tenure.beganBadly {
+		return false
+	}
+	slow := j.history.last(mostRounds).slowRounds(j.self, successor)
+	return len(slow.own) == mostRounds || len(j.history.missed(j.self)) > 0
 }
 
 // isAsChosen reports whether a person has named this node as the leader, and it hasn't become much worse since then.

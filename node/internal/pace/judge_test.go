@@ -64,6 +64,29 @@ func TestSlownessThatFollowsTheLeaderMovesItOnceInTenMinutes(t *testing.T) {
 	})
 }
 
+func TestBurstsOfWorkDoNotEndTheWait(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, w *world) {
+		for range 3 {
+			w.run(15, func(m []machine) { m[w.leader].delay = 100 * ms })
+			w.run(3*provingRounds, func([]machine) {})
+		}
+		require.Len(t, w.attempts, 1)
+	})
+}
+
+func TestALeaderThatHasLedWellOnlySkipsTheWaitForALastingFault(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, w *world) {
+		w.run(5+provingRounds, slowDisk(0))
+		w.run(keptRounds, func([]machine) {})
+		w.run(mostRounds-1, slowDisk(w.leader))
+		require.Equal(t, oncelog.WaitRecent, w.wait)
+		w.run(keptRounds, func([]machine) {})
+		require.Len(t, w.attempts, 1)
+		w.run(badRounds, func(m []machine) { m[w.leader].cutFrom = []int{0} })
+		require.Len(t, w.attempts, 2)
+	})
+}
+
 func TestTheWaitOutlastsTheNodeThatBeganIt(t *testing.T) {
 	simulate(t, []int{5}, func(t *testing.T, w *world) {
 		w.run(5, slowDisk(0))

@@ -179,3 +179,41 @@ func TestALeaderThatHasLedWellDoesNotWaitToHandOver(t *testing.T) {
 		}
 	})
 }
+
+func TestADistantNodeOnlyLeadsDuringAFault(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t, withHandovers))
+		far, near := others[0], others[1:]
+		holdUp(far, append(near, leader), anotherRegion)
+		trickle(t, leader.Node, 200*time.Millisecond)
+		time.Sleep(11 * time.Second)
+		holdUp(leader, near, func(int) time.Duration { return time.Minute })
+		require.Eventually(t, far.isLeading, 6*time.Second, 100*time.Millisecond, "only it reaches both")
+		holdUp(leader, near, nil)
+		time.Sleep(15 * time.Second)
+		require.False(t, far.isLeading())
+	})
+}
+
+// A full queue delays each packet equally, like distance, but it follows the leader.
+func TestCloggedLinksDoNotSendLeadershipInCircles(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		nodes := startCluster(t, withHandovers)
+		term := nodes[0].group.CurrentTerm()
+		for i, n := range nodes {
+			next := nodes[(i+1)%len(nodes)]
+			holdUp(n, []*restartable{next}, func(int) time.Duration {
+				if n.isLeading() || next.isLeading() {
+					return 50 * time.Millisecond
+				}
+				return 0
+			})
+		}
+		trickle(t, nodes[0].Node, 500*time.Millisecond)
+		time.Sleep(45 * time.Second)
+		require.Equal(t, term+1, nodes[0].group.CurrentTerm())
+		awaitStatus(t, nodes[0].Node, advises("another node has recently done so"))
+	})
+}

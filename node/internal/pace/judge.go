@@ -73,6 +73,8 @@ type tenure struct {
 	rounds int
 	// beganBadly is set if another voter was much better in one of the first provingRounds.
 	beganBadly bool
+	// distance is from the rounds before, because a link that the leader's work has clogged looks like a long one.
+	distance time.Duration
 }
 
 // choice describes a node at the time when a person named it as the leader.
@@ -95,6 +97,9 @@ func (j *judge) step(o observation) decision {
 		return decision{}
 	}
 	j.tenure.rounds++
+	if j.tenure.distance == 0 {
+		j.tenure.distance = j.history.distance(j.self)
+	}
 	better := j.betterLeaders()
 	if len(better) == 0 {
 		return decision{}
@@ -217,7 +222,7 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 		return &oncelog.HandoverWait{Reason: oncelog.WaitNoSuccessor}
 	case j.isAsChosen() && !d.isStuck:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitNamed}
-	case now.Before(j.restUntil) && !d.isStuck && !j.hasNewFault(d.successors[0]):
+	case now.Before(j.restUntil) && !d.isStuck && !j.hasNewFault(d.successors[0]) && !j.isDistant(d.successors[0]):
 		return until(oncelog.WaitRecent, j.restUntil)
 	case now.Before(j.copyUntil) && !writesFail:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitCopy}
@@ -234,6 +239,11 @@ func (j *judge) hasNewFault(successor uuid.UUID) bool {
 	}
 	slow := j.history.last(mostRounds).slowRounds(j.self, successor)
 	return len(slow.own) == mostRounds || len(j.history.missed(j.self)) > 0
+}
+
+// isDistant reports whether distance alone makes this node much slower than its successor.
+func (j *judge) isDistant(successor uuid.UUID) bool {
+	return j.tenure.distance > max(j.history.latest().Floor, factor*j.history.distance(successor))
 }
 
 // isAsChosen reports whether a person has named this node as the leader, and it hasn't become much worse since then.

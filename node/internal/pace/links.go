@@ -2,6 +2,7 @@ package pace
 
 import (
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -74,4 +75,14 @@ func (h history) reachesMore(rival, id uuid.UUID) bool {
 func (r round) reachesWell(a, b uuid.UUID) bool {
 	link := r.link(a, b)
 	return r.reaches(a, b) && link.Trip <= link.Least+r.Round/8
+}
+
+// distance returns a voter's shortest round trip to a majority, or 0 if it hasn't reported.
+func (h history) distance(id uuid.UUID) (least time.Duration) {
+	for _, r := range h {
+		if trip := r.estimate(id, noDisks).least; r.has(id) && (least == 0 || trip < least) {
+			least = trip
+		}
+	}
+	return least
 }

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/simnet"
 )
 
@@ -216,4 +219,33 @@ func TestCloggedLinksDoNotSendLeadershipInCircles(t *testing.T) {
 		require.Equal(t, term+1, nodes[0].group.CurrentTerm())
 		awaitStatus(t, nodes[0].Node, advises("another node has recently done so"))
 	})
+}
+
+func TestALeaderWhosePathDropsJumboFramesHandsOver(t *testing.T) {
+	t.Parallel()
+	secret := filepath.Join(t.TempDir(), "secret")
+	_, err := security.Create(secret)
+	require.NoError(t, err)
+	for name, file := range map[string]string{"plain": "", "with a secret": secret} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				leader, others := leaderOf(t, startCluster(t, withHandovers, func(c *Config) { c.Security.SecretFile = file }))
+				time.Sleep(5 * time.Second)
+				holdUp(leader, others, func(size int) time.Duration { return time.Duration(size/8500) * time.Minute })
+				defer holdUp(leader, others, nil)
+				ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+				defer cancel()
+				large := someEvent("large")
+				large.Payload = fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', 100_000))
+				_, err := others[0].publish(ctx, []oncelog.Event{large})
+				require.NoError(t, err)
+				for range 5 {
+					time.Sleep(2 * time.Second)
+					view, err := others[0].Cluster(t.Context())
+					require.NoError(t, err)
+					require.Contains(t, view.Health.Advice, "full ones are dropped between "+leader.c.Name+" and the other nodes")
+				}
+			})
+		})
+	}
 }

@@ -406,5 +406,7 @@ func (s Secrets) nodeTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, Certificates: []tls.Certificate{*own},
 		ServerName: nodeName, RootCAs: accepted, ClientCAs: accepted, ClientAuth: tls.RequireAndVerifyClientCert,
+		// A new connection would otherwise split the probe for a wrong MTU into small packets.
+		DynamicRecordSizingDisabled: true,
 	}
 }

@@ -19,7 +19,8 @@ const (
 )
 
 // fullPacket is the body of about one probe per round, because a link with a wrong MTU only drops packets of full size.
-var fullPacket = make([]byte, 2000)
+// It also fills a jumbo frame, which has about 9,000 bytes.
+var fullPacket = make([]byte, 10_000)
 
 // peer is another voter.
 type peer struct {

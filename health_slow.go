@@ -127,11 +127,12 @@ func adviceForLinks(c *Cluster) string {
 	advice := ""
 	if len(full) > 0 {
 		advice = fmt.Sprintf("Small packets arrive, but full ones are dropped %s. "+
-			"Check the MTU of the nodes' interfaces, and of any tunnel between them.", between(full, c.Voters))
+			"Check the MTU of the nodes' interfaces, and of any tunnel between them. "+
+			"Heavy packet loss or congestion can look the same.", between(full, c.Voters))
 	}
 	if len(cut) > 0 {
 		advice = sentences(advice, fmt.Sprintf("The nodes are running, but there's no connection %s. "+
-			"Check the routes and firewalls for the Raft port.", between(cut, c.Voters)))
+			"Check the routes and firewalls for the Raft port, and look for packet loss.", between(cut, c.Voters)))
 	}
 	return advice
 }

@@ -57,7 +57,7 @@ func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
 				c.BrokenLinks = append(c.BrokenLinks, link("n1", "n2", false))
 			},
 			oncelog.Care, "3 of 3 nodes, n1 leads, a link is broken, one more failure stops writes.",
-			"no connection between n1 and n2. Check the routes and firewalls for the Raft port. Requests to n2 fail while n1 leads.",
+			"no connection between n1 and n2. Check the routes and firewalls for the Raft port, and look for packet loss. Requests to n2 fail while n1 leads.",
 		},
 		"one node has a wrong MTU": {
 			func(c *oncelog.Cluster) {

@@ -27,7 +27,7 @@ const (
 type BrokenLink struct {
 	// Nodes are their names.
 	Nodes [2]string `json:"nodes"`
-	// OnlyFullPackets means that small packets still arrive, which suggests a wrong MTU.
+	// OnlyFullPackets means that small packets still arrive, which suggests a wrong MTU or heavy packet loss.
 	OnlyFullPackets bool `json:"only_full_packets,omitzero"`
 }
 

@@ -249,3 +249,22 @@ func TestALeaderWhosePathDropsJumboFramesHandsOver(t *testing.T) {
 		})
 	}
 }
+
+func TestHeavyPacketLossIsNotOnlyBlamedOnTheMTU(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t))
+		random, rest := rand.New(rand.NewPCG(1, 0)), []*restartable{leader, others[1]}
+		holdUp(others[0], rest, func(size int) (delay time.Duration) {
+			for range 1 + size/1500 {
+				for timeout := 200 * time.Millisecond; random.IntN(5) == 0; timeout *= 2 {
+					delay += timeout
+				}
+			}
+			return delay
+		})
+		defer holdUp(others[0], rest, nil)
+		view := awaitStatus(t, leader.Node, func(c oncelog.Cluster) bool { return len(c.BrokenLinks) > 0 })
+		require.Contains(t, view.Health.Advice, "packet loss")
+	})
+}

@@ -11,15 +11,16 @@ import (
 )
 
 // withSlowNodes names the nodes that are slow, with their figures. Distance isn't a fault, so it only adds advice.
+// The same goes for a slow disk that no leader could avoid, because the machines may simply differ.
 func (h Health) withSlowNodes(f *Frame) Health {
 	advice := ""
 	for _, m := range f.Cluster.Nodes {
 		// A broken link explains a node's figures better, and a silent node may have stopped since.
-		if m.Slow == nil || f.hasBrokenLink(m) || m.SeenAt.Before(f.At) {
+		if f.hasBrokenLink(m) || m.SeenAt.Before(f.At) {
 			continue
 		}
-		advice = sentences(advice, adviceForSlow(&m))
-		if m.Slow.Cause == SlowDistance {
+		advice = sentences(advice, adviceForSlow(m.Name, m.Slow), adviceForSlow(m.Name, m.SlowDisk))
+		if m.Slow == nil || m.Slow.Cause == SlowDistance {
 			continue
 		}
 		h.Text = sentences(h.Text, m.Name+" is slow.")
@@ -35,20 +36,23 @@ func (h Health) withSlowNodes(f *Frame) Health {
 	return h
 }
 
-func adviceForSlow(m *Member) string {
-	figures := fmt.Sprintf("%s, compared with %s for a faster node", millisText(m.Slow.Millis), millisText(m.Slow.OthersMillis))
-	switch m.Slow.Cause {
+func adviceForSlow(name string, slow *Slowness) string {
+	if slow == nil {
+		return ""
+	}
+	figures := fmt.Sprintf("%s, compared with %s for a faster node", millisText(slow.Millis), millisText(slow.OthersMillis))
+	switch slow.Cause {
 	case SlowDisk:
-		return fmt.Sprintf("The disk of %s is slow: a write takes %s. Check whether it's throttled or failing.", m.Name, figures)
+		return fmt.Sprintf("The disk of %s is slow: a write takes %s. Check whether it's throttled or failing.", name, figures)
 	case SlowCPU:
 		return fmt.Sprintf("%s is short of CPU time: a wait for the CPU takes %s. Check its CPU limit, and what else runs there.",
-			m.Name, figures)
+			name, figures)
 	case SlowDistance:
 		return fmt.Sprintf("The links of %s are slow but steady: a round trip takes %s. "+
-			"Unless it's far away, check its route.", m.Name, figures)
+			"Unless it's far away, check its route.", name, figures)
 	default:
 		return fmt.Sprintf("The links of %s are slow at times: a round trip takes %s. Check for packet loss or congestion.",
-			m.Name, figures)
+			name, figures)
 	}
 }
 

@@ -145,6 +145,9 @@ type Member struct {
 	CatchUp CatchUp
 	// Slow is nil unless the node is much slower than another voter.
 	Slow *Slowness
+	// SlowDisk is set if the node's disk is much slower than another voter's, but Slow names no fault, for example
+	// because each majority has a slow disk.
+	SlowDisk *Slowness
 	// Rejections has the ten causes for which the node has last rejected events, the latest first.
 	Rejections []Rejection
 	// SlowQueries has up to five queries: the running ones, starting with the oldest, and then the latest that ended.

@@ -268,3 +268,21 @@ func TestHeavyPacketLossIsNotOnlyBlamedOnTheMTU(t *testing.T) {
 		require.Contains(t, view.Health.Advice, "packet loss")
 	})
 }
+
+func TestTheAdviceNamesTwoSlowDisks(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t, withHandovers))
+		trickle(t, leader.Node, 100*time.Millisecond)
+		leader.faults.delay.Store(int64(slowWrite))
+		others[0].faults.delay.Store(int64(slowWrite))
+		time.Sleep(8 * time.Second)
+		view, err := others[1].Cluster(t.Context())
+		require.NoError(t, err)
+		require.Contains(t, view.Health.Advice, "The disk of "+leader.c.Name+" is slow: a write takes 200 ms")
+		require.Contains(t, view.Health.Advice, "The disk of "+others[0].c.Name+" is slow")
+		require.NotContains(t, view.Health.Advice, others[1].c.Name)
+		require.Equal(t, oncelog.Good, view.Health.Tone)
+		require.True(t, leader.isLeading(), "each majority has a slow disk")
+	})
+}

@@ -111,6 +111,7 @@ type memberDocument struct {
 	Problem            string              `json:"problem,omitempty"`
 	CatchUp            oncelog.CatchUp     `json:"catch_up,omitempty"`
 	Slow               *oncelog.Slowness   `json:"slow,omitzero"`
+	SlowDisk           *oncelog.Slowness   `json:"slow_disk,omitzero"`
 	Rejections         []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries        []oncelog.SlowQuery `json:"slow_queries,omitempty"`
 	oncelog.Vitals

@@ -11,8 +11,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog"
 )
 
 // outliers describes a disk where a share of the writes takes long.
@@ -106,7 +104,7 @@ func (s *site) look(all []*timedDisk) {
 	d := s.step(observation{at: now, round: r, leads: true})
 	found := newFindings(&s.judge, d)
 	if slices.ContainsFunc(s.voters, func(id uuid.UUID) bool {
-		return found.slow[id] != nil && found.slow[id].Cause != oncelog.SlowDistance
+		return isFault(found.slow[id]) || s.history.slowDisk(id) != nil
 	}) {
 		s.alarms++
 	}

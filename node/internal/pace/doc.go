@@ -10,7 +10,7 @@
 // For example, n1 leads, its disk takes 50 ms, the other disks take 2 ms, and a round trip takes 1 ms. A commit needs
 // the leader's disk and one follower's, so it takes 50 ms under n1, and 3 ms under n2 or n3. After three such rounds,
 // n1 is slow, and hands over. If n2's disk took 50 ms too, every majority would include a slow disk. No leader could
-// help then, so no node would be slow.
+// help then, so no node would be slow, and only the status's advice would name the two disks.
 //
 // A wrong verdict costs an election or a detour. No guarantee depends on it, and nothing is stored.
 package pace

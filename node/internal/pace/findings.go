@@ -39,9 +39,10 @@ func (w *Watch) IsSlow() bool { return w.findings.Load().slow[w.Self] != nil }
 // HasFault reports whether this node is slow for another reason than distance, or has a broken link.
 func (w *Watch) HasFault() bool {
 	f := w.findings.Load()
-	slow := f.slow[w.Self]
-	return slow != nil && slow.Cause != oncelog.SlowDistance || len(f.missed) > 0
+	return isFault(f.slow[w.Self]) || len(f.missed) > 0
 }
+
+func isFault(slow *oncelog.Slowness) bool { return slow != nil && slow.Cause != oncelog.SlowDistance }
 
 // Responding returns the other voters that have responded in each of the last few rounds.
 func (w *Watch) Responding() []uuid.UUID {
@@ -74,6 +75,9 @@ func (w *Watch) Describe(c *oncelog.Cluster) {
 	for i, m := range c.Nodes {
 		id, _ := uuid.Parse(m.ID)
 		c.Nodes[i].Slow = f.slow[id]
+		if !isFault(f.slow[id]) {
+			c.Nodes[i].SlowDisk = f.history.slowDisk(id)
+		}
 		if m.Role == oncelog.Leader {
 			c.HandoverWait = f.history.latest().reports[id].Wait
 		}

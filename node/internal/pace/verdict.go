@@ -56,19 +56,22 @@ func (h history) compare(id, rival uuid.UUID) (c comparison) {
 }
 
 // slowRounds returns the rounds in which a voter was much slower than its rival, or nothing if they are too few.
-func (h history) slowRounds(id, rival uuid.UUID) (slow comparison) {
-	c := h.compare(id, rival)
+func (h history) slowRounds(id, rival uuid.UUID) comparison {
+	return h.compare(id, rival).slowRounds(h.latest().Floor)
+}
+
+func (c comparison) slowRounds(floor time.Duration) (slow comparison) {
 	// On noisy machines, each node has bad rounds of its own. So only the rival's worst round is forgiven.
 	usual := nthWorst(c.other, 2).commit
 	for i, own := range c.own {
-		if own.commit > max(h.latest().Floor, factor*usual, factor*c.other[i].commit) {
+		if own.commit > max(floor, factor*usual, factor*c.other[i].commit) {
 			slow.own = append(slow.own, own)
 			slow.other = append(slow.other, c.other[i])
 		}
 	}
 	needed := badRounds
 	// Under full load, a node's own work, such as a backup, is enough to hold up a few of its writes.
-	if usual > h.latest().Floor {
+	if usual > floor {
 		needed = mostRounds
 	}
 	if len(slow.own) < needed {
@@ -106,6 +109,26 @@ func (h history) slowness(id uuid.UUID) *oncelog.Slowness {
 		return newSlowness(oncelog.SlowDistance, own.trip, other.trip)
 	}
 	return newSlowness(oncelog.SlowNetwork, own.trip, other.trip)
+}
+
+// slowDisk is like slowness, but only compares the disks, as if each voter committed alone.
+func (h history) slowDisk(id uuid.UUID) *oncelog.Slowness {
+	if h.latest().hasOnlyOutliers(id) {
+		return nil
+	}
+	for _, rival := range h.latest().voters {
+		var c comparison
+		for _, r := range h.common(id, rival) {
+			if r.wroteWithin(rival, 1) {
+				c.own = append(c.own, estimate{commit: h.faultyDisks(r)(id)})
+				c.other = append(c.other, estimate{commit: r.currentDisk(rival)})
+			}
+		}
+		if slow := c.slowRounds(h.latest().Floor); len(slow.own) > 0 {
+			return newSlowness(oncelog.SlowDisk, median(slow.own).commit, median(slow.other).commit)
+		}
+	}
+	return nil
 }
 
 func newSlowness(cause oncelog.SlowCause, own, others time.Duration) *oncelog.Slowness {

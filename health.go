@@ -288,8 +288,11 @@ func adviceForSilent(f *Frame, silent []Member) string {
 	silent, _ = partition(silent, func(m Member) bool { return hasNoProblem(m) && !f.isLockedOut(m) })
 	var advice []string
 	if len(silent) > 0 {
-		last := slices.MinFunc(silent, func(a, b Member) int { return a.SeenAt.Compare(b.SeenAt) }).SeenAt
-		said := "last responded at " + last.In(f.At.Location()).Format("15:04:05")
+		last := slices.MinFunc(silent, func(a, b Member) int { return a.SeenAt.Compare(b.SeenAt) }).SeenAt.In(f.At.Location())
+		said := "last responded at " + last.Format(time.TimeOnly)
+		if day := last.Format(time.DateOnly); day != f.At.Format(time.DateOnly) {
+			said += " on " + day
+		}
 		if last.IsZero() {
 			said = "hasn't responded yet"
 		}

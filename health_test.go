@@ -326,3 +326,12 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 		require.Equal(t, oncelog.Health{Tone: test.tone, Text: test.text, Advice: test.hints}, oncelog.HealthOf(&f), test.name)
 	}
 }
+
+func TestHealthNamesTheDayOfAnEarlierResponse(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 12, 17, 14, 33, 0, 0, time.UTC)
+	f := oncelog.Frame{At: now, Cluster: oncelog.Cluster{Leader: "n1", Voters: 3, Nodes: []oncelog.Member{
+		{Name: "n1", SeenAt: now, Level: true}, {Name: "n2", SeenAt: now, Level: true}, {Name: "n3", SeenAt: now.AddDate(0, 0, -12)},
+	}}}
+	require.Contains(t, oncelog.HealthOf(&f).Advice, "n3 last responded at 14:33:00 on 2026-12-05.")
+}

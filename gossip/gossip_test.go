@@ -229,12 +229,15 @@ func TestRestartAtTheSameAddressWithOtherMeta(t *testing.T) {
 	b := startNode(t, cfg)
 	awaitStatuses(t, a, "a=alive b=alive")
 	cfg.Meta.RaftAddr = "127.0.0.1:77"
+	var out logBuffer
+	cfg.Logger = out.logger()
 	require.NoError(t, b.Close())
 	startNode(t, cfg)
 	await(t, a, "b's new Raft address", func([]Member) bool {
 		m, _ := a.Lookup("b")
 		return m.Status == oncelog.Alive && m.RaftAddr == "127.0.0.1:77"
 	})
+	require.NotContains(t, out.String(), "Refuting an alive message", "a restart needs no warning")
 }
 
 // The seed has no seeds itself. After its restart, the others find it, since they try failed

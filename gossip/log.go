@@ -96,6 +96,10 @@ func parseLevel(line string) (slog.Level, string) {
 	if strings.Contains(line, ": "+errRejected.Error()+": ") {
 		level = slog.LevelDebug
 	}
+	// After a restart, the others still gossip about the node's last run, and it corrects them.
+	if strings.HasPrefix(line, "memberlist: Refuting an alive message") {
+		level = slog.LevelDebug
+	}
 	return level, strings.TrimPrefix(line, "memberlist: ")
 }
 

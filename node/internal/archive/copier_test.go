@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -296,6 +297,25 @@ func TestTheLossOfOlderMomentsIsNoticed(t *testing.T) {
 		require.NoError(t, p.Delete(t.Context(), p.names(".backup")[0]))
 		pass(surveyInterval)
 		require.Contains(t, n.status().Warning, "the place has lost")
+	})
+}
+
+// A leader may be killed after its deletions, but before it has saved or reported them.
+func TestFilesThatTheLastLeaderHasDeletedAreNoLoss(t *testing.T) {
+	withRoundsOf(t, time.Hour, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		n.live(3 * day)
+		oldest, before := slices.Min(p.names(".backup")), n.copier.Report().Progress
+		for slices.Contains(p.names(".backup"), oldest) {
+			before = n.copier.Report().Progress
+			n.append(1)
+			pass(time.Hour)
+		}
+		n.stop()
+		require.NoError(t, before.saveIn(n.Dir))
+		n.zero = n.zero.Add(2 * time.Hour) // the log's own time falls behind in a crash
+		n.start()
+		pass(time.Hour)
+		require.Empty(t, n.status().Warning)
 	})
 }
 

@@ -120,6 +120,16 @@ func (d *folder) keptFrom(h horizon) uint64 {
 	return max(ranges[len(ranges)-1].From.Entry, d.fulls[max(d.base(h), 0)].end.index)
 }
 
+// expiredBefore returns the entry before which a leader may have deleted the files, given its horizon's tick, or 0.
+func (d *folder) expiredBefore(tick time.Duration) uint64 {
+	for i := len(d.fulls) - keptFulls; i >= 0; i-- {
+		if d.fulls[i].tick <= tick {
+			return d.fulls[i].end.index
+		}
+	}
+	return 0
+}
+
 // before returns the files that a restore from a full backup doesn't need.
 func (d *folder) before(full *file) []*file {
 	files := slices.Clone(d.fulls[:slices.Index(d.fulls, full)])

@@ -38,6 +38,10 @@ func (w *writer) survey(ctx context.Context) error {
 	if before.Folder != d.name() {
 		before.KeptFrom = 0 // the folder's other history may have let more files expire
 	}
+	if before.KeptFrom > 0 && w.Keep > 0 {
+		// The last leader may have died right after deleting files. Its time may have been a little ahead, too.
+		before.KeptFrom = max(before.KeptFrom, d.expiredBefore(w.Log.Tick()-w.Keep+w.Keep/10))
+	}
 	if before.ClusterName == w.ClusterName && all.hasLost(before) {
 		w.state.noteLoss("files of the folder " + before.Folder)
 	}

@@ -11,12 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
+
+// scrollsSideways lists the parts of the page that have a horizontal scroll bar.
+const scrollsSideways = `[...document.querySelectorAll('body *')]
+	.filter((e) => e.scrollWidth > e.clientWidth && getComputedStyle(e).overflowX === 'auto').map((e) => e.closest('[id]').id).join()`
 
 func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 	nodes := startForPage(t, cluster.Options{}).Nodes()
@@ -60,6 +65,10 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 	})
 	page.Await(fmt.Sprintf(cells, "slow-queries"), `anybody\|/aggregate\|[\d.]+ s, running\|[\d:]+\|n1\|.*`)
 	picture(page, "troubles")
-	page.View(390, "light")
+	for _, width := range []int64{1440, 390} {
+		page.View(width, "light")
+		assert.Empty(t, page.Value(`[...document.querySelectorAll('#troubles td')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.textContent).join()`), "cut at %d px", width)
+		assert.Empty(t, page.Value(scrollsSideways), "scrolls at %d px", width)
+	}
 	page.Await(`document.documentElement.scrollWidth - document.documentElement.clientWidth`, "0")
 }

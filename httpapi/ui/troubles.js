@@ -38,5 +38,5 @@ function table(id, title, columns, rows) {
     h('h2', {}, title),
     h('div', { tabindex: 0, role: 'group', 'aria-label': title }, h('table', {},
       h('thead', {}, h('tr', {}, columns.map((name) => h('th', { scope: 'col' }, name)))),
-      h('tbody', {}, rows.map((cells) => h('tr', {}, cells.map((cell) => h('td', { title: typeof cell === 'string' && cell.length > 30 && cell }, cell))))))));
+      h('tbody', {}, rows.map((cells) => h('tr', {}, cells.map((cell, i) => h('td', { 'data-column': columns[i], class: cell?.length > 20 && 'long' }, cell))))))));
 }

@@ -71,4 +71,9 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 		assert.Empty(t, page.Value(scrollsSideways), "scrolls at %d px", width)
 	}
 	page.Await(`document.documentElement.scrollWidth - document.documentElement.clientWidth`, "0")
+
+	page.Await(verdict, `.*no leader.*`)
+	page.Await(`document.querySelector('.curves .outage')?.getBBox().width > 0`, "true")
+	page.Await(browsertest.Text(".curves .what small"), "no leader")
+	picture(page, "outage")
 }

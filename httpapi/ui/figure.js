@@ -10,7 +10,7 @@ const laneHeight = 54, curveHeight = 50, flagHeight = 20, flagWidth = 230;
 // What has the same unit has the same scale: few duplicates look like few.
 const events = ['stored', 'duplicates'];
 const measures = [
-  { name: 'Stored', lines: ['stored'], scale: events, value: (m) => whole(m.stored), unit: () => 'per second' },
+  { name: 'Stored', lines: ['stored'], scale: events, value: (m) => whole(m.stored), unit: (m) => m.outage ? 'no leader' : 'per second' },
   { name: 'Duplicates', lines: ['duplicates'], scale: events, value: (m) => whole(m.duplicates), unit: () => 'per second' },
   { name: 'Latency', lines: ['p99', 'p50'], scale: ['p99'], scaleUnit: ' ms', value: (m) => m.p50 ? `${millis(m.p50)} ms` : '–', unit: (m) => m.p99 ? `p99 ${millis(m.p99)} ms` : 'no writes' },
 ];
@@ -42,9 +42,10 @@ export class Figure {
 
   // track is what a row has between its name and its value.
   track(height) {
-    const slide = s('g', { class: 'slide' });
+    const outage = s('path', { class: 'outage' });
+    const slide = s('g', { class: 'slide' }, outage);
     const hair = s('line', { class: 'hair', y2: height, visibility: 'hidden' });
-    return { svg: s('svg', { height, 'aria-hidden': 'true' }, slide, hair), slide, hair, lines: new Map() };
+    return { svg: s('svg', { height, 'aria-hidden': 'true' }, slide, hair), slide, hair, outage, lines: new Map() };
   }
 
   curve(measure) {
@@ -106,6 +107,7 @@ export class Figure {
     const most = ceiling(Math.max(...moments.map((m) => m.stored)), 1);
     for (const node of this.nodes) this.drawLane(this.lanes.get(node.name), node, moments, most);
     for (const curve of this.curves) this.drawCurve(curve, moments);
+    this.drawOutages(moments);
     this.drawMarks();
     this.drawAxis(last);
     const shift = `translateX(${(this.origin - this.first) * this.pitch}px)`;
@@ -134,6 +136,7 @@ export class Figure {
       m.p99 = Math.max(m.p99, x.p99);
       m.commit = x.commit;
       m.leader = x.leader;
+      m.outage ||= !x.leader;
     }
     return found;
   }
@@ -176,6 +179,15 @@ export class Figure {
     });
     put(curve.top, highest ? whole(most) + (curve.measure.scaleUnit ?? '') : '');
     curve.row.classList.toggle('nothing', !highest);
+  }
+
+  // drawOutages shades the moments without a leader, which would otherwise look like idle time.
+  drawOutages(moments) {
+    const outages = moments.filter((m) => m.outage);
+    for (const t of this.tracks()) {
+      const height = t.svg.getAttribute('height');
+      set(t.outage, 'd', outages.map((m) => `M${this.x(m.key)} 0H${this.x(m.key + 1)}V${height}H${this.x(m.key)}Z`).join(''));
+    }
   }
 
   // drawMarks draws a line through all rows wherever the leader changed.

@@ -76,4 +76,9 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 	page.Await(`document.querySelector('.curves .outage')?.getBBox().width > 0`, "true")
 	page.Await(browsertest.Text(".curves .what small"), "no leader")
 	picture(page, "outage")
+
+	const silence = `document.querySelector('.lanes li:last-child .what small').textContent`
+	page.Await(silence, `since [\d:]+`)
+	page.Value(`Date.now = () => new Date().getTime() + 12 * 86400e3`)
+	page.Await(silence, `since \d{4}-\d\d-\d\d`)
 }

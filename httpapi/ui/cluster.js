@@ -4,7 +4,7 @@ import { linkTo } from './address.js';
 import { post } from './api.js';
 import { $, facts, h, popOver, put, set, update } from './dom.js';
 import { Figure } from './figure.js';
-import { age, clock, lagText, several, sizeText, whole } from './format.js';
+import { age, clock, clockOrDay, lagText, several, sizeText, whole } from './format.js';
 import './publish.js';
 import { may } from './session.js';
 import * as tail from './tail.js';
@@ -69,7 +69,8 @@ function drawNode(node, { at, cluster }) {
   const lags = !node.level || isCut || hasSlowFault(node);
   put(lane.role, !runs ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
   put(lane.state, isCut ? 'broken link' : responds ? stateOf(node, cluster) : 'no response');
-  put(lane.place, !responds ? `since ${clock(node.seen_at)}` : `entry ${whole(node.applied_index)}`);
+  const silence = node.seen_at ? `since ${clockOrDay(node.seen_at)}` : 'not seen yet';
+  put(lane.place, !responds ? silence : `entry ${whole(node.applied_index)}`);
   set(lane.row, 'data-state', !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
 }
 

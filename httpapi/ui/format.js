@@ -17,6 +17,9 @@ export function age(seconds) {
 
 export const clock = (at) => new Date(at).toLocaleTimeString('en-GB');
 
+// clockOrDay writes the date instead of the time, once that is a day ago.
+export const clockOrDay = (at) => Date.now() - new Date(at) < 86400e3 ? clock(at) : new Date(at).toLocaleDateString('sv-SE');
+
 // calendar returns a function that writes a time as "2026-12-01 14:05:09" on the clock of a zone.
 // Sweden happens to write times this way.
 export function calendar(timeZone) {

@@ -4,7 +4,7 @@
 import { here, linkToEvent } from './address.js';
 import { activeTopics, Latest, pause, previews } from './api.js';
 import { $, h, options, put, set, update, walkWithArrows } from './dom.js';
-import { clock, whole } from './format.js';
+import { clockOrDay, whole } from './format.js';
 import { hasToken } from './session.js';
 
 const rows = 10, previewBytes = 200;
@@ -81,7 +81,7 @@ const row = (event) => h('li', {}, h('a', { href: linkToEvent(event.id) },
   h('span', { class: 'topic' }, event.topic),
   h('span', { class: 'key' }, event.event_id),
   h('span', { class: 'payload' }, event.preview),
-  h('span', { class: 'when' }, clock(event.processed_at))));
+  h('span', { class: 'when' }, clockOrDay(event.processed_at))));
 
 function whyEmpty({ topic, event_id: id }) {
   if (id) return `No stored event${topic && ` in ${topic}`} has the event_id “${id}”.`;

@@ -71,7 +71,8 @@ func (s *simulation) requireAccepted(nodes []*cluster.Node, count int) {
 		select {
 		case <-accepted:
 		case <-ctx.Done():
-			// The clients can overload a narrow link, and the manual lets a slow leader keep its place for ten minutes.
+			// The clients can overload a narrow link. A throttle applies to each connection, so the probes may not notice
+			// that. And the manual lets a leader that is slow from the start keep its place for ten minutes.
 			if leader := s.leader(); s.throttled[leader] && leader.Alive() {
 				s.note("  but the throttled %s still leads", leader)
 				return

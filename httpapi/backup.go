@@ -81,11 +81,10 @@ func (s *Server) sendAll(r *http.Request, out *chunkWriter, content io.Reader) {
 	panic(http.ErrAbortHandler)
 }
 
-// reportBackup handles POST /backup/reports. It requires the content type for the same reason as
-// leave.
+// reportBackup handles POST /backup/reports.
 func (s *Server) reportBackup(w http.ResponseWriter, r *http.Request) error {
-	if isBlank(r.Header["Content-Type"]) {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	saved, err := readJSON(s, w, r, (*wire.Decoder).BackupReport)
 	if err != nil {

@@ -40,12 +40,10 @@ func (s *Server) transferLeadership(w http.ResponseWriter, r *http.Request) erro
 	}, func(dst []byte, leader string) ([]byte, error) { return wire.AppendLeader(dst, leader), nil })
 }
 
-// leave handles POST /cluster/leave. It requires the content type as protection against web pages:
-// without the server's permission, a browser lets a page of another origin send a body without a
-// content type, but not with application/json.
+// leave handles POST /cluster/leave.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
-	if isBlank(r.Header["Content-Type"]) {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	request, err := readJSON(s, w, r, (*wire.Decoder).Leave)
 	if err != nil {

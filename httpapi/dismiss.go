@@ -14,10 +14,10 @@ type Dismisser interface {
 	Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error)
 }
 
-// dismiss handles POST /cluster/dismiss. It requires the content type for the same reason as leave.
+// dismiss handles POST /cluster/dismiss.
 func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
-	if isBlank(r.Header["Content-Type"]) {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	ids, err := readJSON(s, w, r, (*wire.Decoder).Dismiss)
 	if err != nil {

@@ -56,8 +56,8 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 	if _, err := newParams(r); err != nil {
 		return err
 	}
-	if isBlank(r.Header["Content-Type"]) { // for the same reason as in leave
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	e, err := readJSON(s, w, r, (*wire.Decoder).Erasure)
 	if err != nil {

@@ -6,10 +6,10 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// reportExport handles POST /export/reports. It requires the content type for the same reason as leave.
+// reportExport handles POST /export/reports.
 func (s *Server) reportExport(w http.ResponseWriter, r *http.Request) error {
-	if isBlank(r.Header["Content-Type"]) {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	report, err := readJSON(s, w, r, (*wire.Decoder).ExportReport)
 	if err != nil {

@@ -18,6 +18,15 @@ func (s *Server) withTimeout(r *http.Request, ask func(context.Context) error) e
 	return asUnavailable(ask(ctx))
 }
 
+// requireContentType protects a POST from foreign websites. Without the server's permission, a browser lets a page of
+// another origin send a body without a content type, but not with application/json.
+func requireContentType(r *http.Request) error {
+	if isBlank(r.Header["Content-Type"]) {
+		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	}
+	return nil
+}
+
 // readJSON decodes the body of a request that contains no events.
 func readJSON[T any](
 	s *Server, w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) (T, error),

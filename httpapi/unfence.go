@@ -16,10 +16,10 @@ type Unfencer interface {
 	Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error)
 }
 
-// unfence handles POST /cluster/unfence. It requires the content type for the same reason as leave.
+// unfence handles POST /cluster/unfence.
 func (s *Server) unfence(w http.ResponseWriter, r *http.Request) error {
-	if isBlank(r.Header["Content-Type"]) {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type is required: %s", mediaJSON)
+	if err := requireContentType(r); err != nil {
+		return err
 	}
 	force, err := readJSON(s, w, r, optional((*wire.Decoder).Unfence))
 	if err != nil {

@@ -361,7 +361,10 @@ const clockTolerance = 10 * time.Second
 // adviceForClocks names the nodes whose clocks differ from the clocks of at least half of the
 // nodes.
 func adviceForClocks(f *Frame) string {
-	told, _ := partition(f.Cluster.Nodes, func(m Member) bool { return !m.Clock.IsZero() && !m.SeenAt.Before(f.At) })
+	// A test clock is shared, but may skip between two nodes' responses.
+	told, _ := partition(f.Cluster.Nodes, func(m Member) bool {
+		return !m.Clock.IsZero() && !m.TestClock && !m.SeenAt.Before(f.At)
+	})
 	var most time.Duration
 	wrong, _ := partition(told, func(m Member) bool {
 		differ := 0

@@ -198,6 +198,8 @@ type Vitals struct {
 	// LatestKind is the number of the newest kind of command that the node knows. It grows with each feature that all
 	// nodes must have, even between releases. Version 0.8.0 and earlier versions don't report it.
 	LatestKind int `json:"latest_kind,omitzero"`
+	// TestClock means that the node runs on a test clock, whose time is in [Member.Clock].
+	TestClock bool `json:"test_clock,omitzero"`
 }
 
 // ConflictStatus lists events that weren't stored, because their event_id was in use with another payload. It leaves

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/pin"
@@ -43,6 +44,8 @@ func (l scannedLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, 
 	defer cancel()
 	return l.s.position(ctx, c)
 }
+
+func (l scannedLog) Now() time.Time { return l.s.cfg.Clock() }
 
 func (l scannedLog) Lineage() pin.Lineage {
 	lineage, _ := l.s.lineage()

@@ -16,6 +16,9 @@ type timekeeper interface {
 
 // now returns the timestamp for events that have none.
 func (s *Server) now() time.Time {
+	if s.cfg.TestClock != nil {
+		return s.cfg.TestClock.Now()
+	}
 	now, _ := s.backend.Now()
 	return now
 }

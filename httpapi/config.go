@@ -61,6 +61,10 @@ type Config struct {
 	Middleware func(http.Handler) http.Handler
 	// Clock returns the time that "now" and "today" mean in a query. The default is time.Now.
 	Clock func() time.Time
+	// TestClock, if set, serves /test/clock, and dates the events that have no timestamp.
+	TestClock TestClock
+	// MayLoseReplies turns on POST /test/lose-next-reply.
+	MayLoseReplies bool
 	// Logger receives internal errors. Required.
 	Logger *slog.Logger
 	// Audit receives who has changed the cluster and its tokens, and who was rejected. The default

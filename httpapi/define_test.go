@@ -42,6 +42,8 @@ const (
 		GET /consumers
 		PUT /consumers/{name}`
 	forbiddenForDefine = `
+		GET POST /test/clock
+		POST /test/lose-next-reply
 		POST /publish
 		POST /publish/batch
 		POST DELETE /holds

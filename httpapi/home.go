@@ -58,6 +58,8 @@ Operations
   GET /cluster, /livez, /readyz, /healthz, /metrics, /backup
   POST /cluster/transfer-leadership, /cluster/leave, /cluster/unfence
   POST /cluster/dismiss, /backup/reports, /export/reports
+  GET, POST /test/clock                 let time pass on a node for tests
+  POST /test/lose-next-reply            make such a node lose a reply
   GET, PUT, DELETE /retention           rules that remove old events
   GET /retention/cutoff                 the first event that an age would keep
   GET /retention/keys, /retention/future  when a topic's keys can expire

@@ -115,6 +115,8 @@ func (s *Server) newRoutes() []route {
 		{"/retention/keys", publish, methods{"GET": s.keepKeys}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},
 		{"/tokens/{id}", tokens, methods{"DELETE": s.revokeToken}},
+		{"/test/clock", admin, methods{"GET": s.showClock, "POST": s.advanceClock}},
+		{"/test/lose-next-reply", admin, methods{"POST": s.loseNextReply}},
 	}
 	routes = append(routes, s.shipperRoutes()...)
 	if s.cfg.Consumers != nil {

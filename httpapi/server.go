@@ -60,6 +60,7 @@ type Server struct {
 	// insecure counts the requests that only Access.Insecure allows.
 	insecure loglimit.Limiter
 	denials  denials
+	replies  lostReplies
 	// scratch holds *scratch, which a request uses until its response is sent. requestBuffers holds
 	// *requestBuffer, which a request uses only until it is decoded.
 	scratch, requestBuffers sync.Pool
@@ -124,12 +125,16 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	s.scratch.New = func() any { return new(scratch) }
 	s.requestBuffers.New = func() any { return new(requestBuffer) }
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { s.serveRoute(w, r, nil) })
+	serve := s.serveRoute
+	if cfg.MayLoseReplies {
+		serve = s.serveOrLose
+	}
 	for _, rt := range s.newRoutes() {
 		pattern := rt.path
 		if pattern == "/" {
 			pattern = "/{$}" // else it would match all paths
 		}
-		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serveRoute(w, r, &rt) })
+		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { serve(w, r, &rt) })
 		// Prometheus can't tell how much a metric has grown if it didn't exist before.
 		s.requests.WithLabelValues(rt.path, "200")
 		s.requests.WithLabelValues(rt.path, "401")

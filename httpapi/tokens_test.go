@@ -155,7 +155,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",
 		"/stats": readAll, "/cluster": readAll, "/metrics": readAll,
 		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
-		"/cluster/dismiss": "admin", "/audit": "admin",
+		"/cluster/dismiss": "admin", "/audit": "admin", "/test/clock": "admin", "/test/lose-next-reply": "admin",
 		"/meters": "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
 		"/erasures/position": "admin", "/retention/cutoff": "admin", "/meters/{name}/keep": "admin",
 		"/retention/future": "admin", "/retention/keys": "publish",

@@ -50,6 +50,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
 		now, isSure := s.backend.Now()
 		event, err := box.Event(r.Header, in.body, now)
+		event.Timestamp = s.now().UTC() // unlike the signature, it follows a test clock
 		sc.events = append(sc.events[:0], event)
 		if errors.Is(err, inbox.ErrSigningTime) && !isSure {
 			return clockProblem(err)

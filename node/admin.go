@@ -146,6 +146,9 @@ func (n *Node) RemoveRetention(ctx context.Context, topic string) error {
 // isn't purged in time, the error is an [oncelog.ErrUnavailable]. The caller must close the stream;
 // until then, files that the store no longer needs still use disk space.
 func (n *Node) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+	if n.config.TestClock != nil { // a restored cluster would keep the made-up time
+		return nil, 0, fmt.Errorf("%w: a node with a test clock has no backups; export its events instead", oncelog.ErrRefused)
+	}
 	if err := n.prepare(ctx, c); err != nil {
 		return nil, 0, err
 	}

@@ -23,6 +23,10 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 			"files", files, "connections", most)
 	}
 	log := service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}
+	var testClock httpapi.TestClock
+	if n.config.TestClock != nil {
+		testClock = n.config.TestClock
+	}
 	return httpapi.NewForNode(log, httpapi.Config{
 		Consumers:      n.consumers,
 		Lineage:        n.lineage,
@@ -37,6 +41,8 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		OnExportReport: n.recordExport,
 		Inboxes:        n.config.Inboxes,
 		Clock:          n.agreedTime,
+		TestClock:      testClock,
+		MayLoseReplies: n.config.MayLoseReplies,
 		Middleware:     n.config.Middleware,
 		Logger:         n.config.Logger.With("component", "api"),
 		Audit:          n.config.Logger.With("component", "audit"),

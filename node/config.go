@@ -167,6 +167,11 @@ type Config struct {
 	// Clock returns the time that a leader stamps on events, and the current time for balances and
 	// queries. Default time.Now.
 	Clock func() time.Time
+	// TestClock, if set, is the clock that all nodes of a test's cluster share. Advancing it deletes data, so the node's
+	// first start must be Temporary and have this same clock. It rules out Clock, ClusterName and backups.
+	TestClock *TestClock
+	// MayLoseReplies turns on POST /test/lose-next-reply. It needs a Temporary node that is alone.
+	MayLoseReplies bool
 	// Network, if set, replaces the system's network for the node's ports and its connections to other nodes. It's
 	// for tests inside synctest.Test, where package clustertest sets it. All hosts must be IP addresses.
 	Network gossip.Network
@@ -225,6 +230,10 @@ func (c Config) withDefaults() Config {
 	c.purgePatience = cmp.Or(c.purgePatience, time.Hour)
 	c.Version = cmp.Or(c.Version, "devel")
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	if c.TestClock != nil {
+		c.Clock = c.TestClock.Now
+		c.ClusterName = c.TestClock.clusterName
+	}
 	if c.Clock == nil {
 		c.Clock = time.Now
 	}
@@ -317,6 +326,8 @@ func (c Config) check() error {
 			"a node that founds a cluster alone would join no other; leave one of them out")
 	case c.Temporary && !c.isUnrelated():
 		return errors.New("a temporary node: must be alone, with an empty directory and port 0 for Raft and gossip")
+	case c.MayLoseReplies && !c.isOnlyTestNode():
+		return errors.New("MayLoseReplies: needs a Temporary node that is alone")
 	case c.QueueBytes < minQueueBytes:
 		return fmt.Errorf("queue of %d bytes: must be at least %d", c.QueueBytes, minQueueBytes)
 	case c.SnapshotBytes < 0 || c.TrailingBytes < 0:
@@ -349,6 +360,8 @@ func (c Config) listenAddrs() []listenAddr {
 	}
 	return append([]listenAddr{{"HTTP", c.HTTPAddr, false}}, forNodes...)
 }
+
+func (c Config) isOnlyTestNode() bool { return c.Temporary && c.BootstrapExpect == 1 }
 
 // isUnrelated reports whether the node can't be meant as a part of an existing log.
 func (c Config) isUnrelated() bool {

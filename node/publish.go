@@ -69,6 +69,7 @@ func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.R
 // checkPayloads returns an error if new events don't match their schemas, or are grants that their balance
 // couldn't count.
 func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error {
+	n.warnOfRealDates(events)
 	// Schemas come first, because that check lets a new node catch up and learn its meters.
 	if err := n.checkSchemas(ctx, events); err != nil {
 		return err

@@ -43,6 +43,9 @@ func (n *Node) start() {
 	n.calls = n.newCallServer()
 	n.guard.Decide() // nobody may get a status or a response before the stored fence is in force
 	n.keeper.Start()
+	if clock := n.config.TestClock; clock != nil {
+		clock.add(n)
+	}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopBackground = cancel
@@ -132,8 +135,7 @@ func (n *Node) close() error {
 		return n.abandon(reason)
 	}
 	// The clients of a test's only node have no other node to move to.
-	isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
-	drains, delay := n.mayServe() && !isOnlyTestNode, time.Duration(0)
+	drains, delay := n.mayServe() && !n.config.isOnlyTestNode(), time.Duration(0)
 	if drains {
 		delay = n.config.ShutdownDelay
 	}

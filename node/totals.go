@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/pin"
@@ -32,6 +33,8 @@ func (l localLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, er
 	}
 	return l.n.group.Store.LastID(), nil
 }
+
+func (l localLog) Now() time.Time { return l.n.agreedTime() }
 
 func (l localLog) Lineage() pin.Lineage {
 	lineage, _ := l.n.lineage()

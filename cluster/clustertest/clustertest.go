@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node"
 )
 
 const (
@@ -32,6 +33,8 @@ type Cluster struct {
 	network  network
 	front    front
 	isolated map[*Node]bool
+	// clock is nil without [WithClock].
+	clock *node.TestClock
 }
 
 // Start starts a cluster in this process, and returns when all nodes are ready. Inside synctest.Test, the nodes
@@ -45,6 +48,7 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	if c.settings.nodes < 1 || c.settings.nodes > cluster.MaxNodes {
 		t.Fatalf("clustertest: WithNodes(%d): must be 1 to %d", c.settings.nodes, cluster.MaxNodes)
 	}
+	c.startClock()
 	o := cluster.Options{
 		Nodes: c.settings.nodes, Dir: t.TempDir(), Timeout: timeout, Configure: c.configure,
 		SlowHandover: c.settings.slowHandover,
@@ -162,6 +166,10 @@ func (c *Cluster) close() {
 		if c.t.Failed() {
 			c.t.Logf("the output of %s ends with:\n%s", n, strings.Join(n.LogTail(outputLines), "\n"))
 		}
+	}
+	// The warning may be older than these lines.
+	if c.clock != nil && c.clock.Warning() != "" {
+		c.t.Logf("clustertest: %s", c.clock.Warning())
 	}
 	// The data is thrown away, so a clean stop would only cost time.
 	for _, n := range c.nodes.Nodes() {

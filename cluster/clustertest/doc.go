@@ -14,6 +14,8 @@
 // Each cluster has its own directory and loopback ports, so tests can use t.Parallel. One test binary can
 // run about 60 clusters of three nodes at the same time.
 //
+// [WithClock] starts the cluster at a date, and [Cluster.Advance] lets days or months pass in a moment.
+//
 // Inside [testing/synctest.Test], the cluster runs on virtual time, so time.Sleep(10 * time.Minute) lets a hold of ten
 // minutes expire without the wait. The nodes then use a network in memory. A service that creates its own client
 // reaches them with [Cluster.DialContext] or [Cluster.HTTPClient], which also work outside of synctest.Test.

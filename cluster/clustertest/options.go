@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"net/http"
 	"os"
+	"time"
 
 	"github.com/oncelog/oncelog/node"
 )
@@ -15,6 +16,7 @@ type settings struct {
 	nodes        int
 	clusterName  string
 	slowHandover bool
+	start        *time.Time
 	changes      []func(*node.Config)
 }
 
@@ -43,7 +45,10 @@ func newSettings(options []Option) settings {
 // configure completes a node's settings before each of its starts.
 func (c *Cluster) configure(config *node.Config) {
 	c.t.Helper()
-	config.ClusterName = c.settings.clusterName
+	config.TestClock = c.clock
+	if c.clock == nil { // a test clock names its cluster
+		config.ClusterName = c.settings.clusterName
+	}
 	// Only a node with a new directory may take the shortcut of a temporary one.
 	err := os.Mkdir(config.DataDir, 0o700)
 	config.Temporary = err == nil

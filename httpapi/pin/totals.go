@@ -27,6 +27,14 @@ type Log interface {
 	Scan(ctx context.Context, a oncelog.Aggregation, use UseTotals) error
 }
 
+// nowOf returns the time of a log that has its own clock, or else the machine's.
+func nowOf(l Log) time.Time {
+	if clock, ok := l.(interface{ Now() time.Time }); ok {
+		return clock.Now()
+	}
+	return time.Now()
+}
+
 // UseTotals receives the result of a scan. The rows are not in totals.Rows: it can read them from
 // rows until it returns, and each row is valid until the next one is yielded.
 type UseTotals = func(totals oncelog.Totals, rows iter.Seq[oncelog.Row]) error
@@ -64,7 +72,7 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 	if a.Empty && !a.Since.IsZero() && a.Until.IsZero() && a.EmptyUntil.IsZero() {
 		// "The last hour" ends now, even if its events end earlier. Setting Until would leave out events
 		// from clocks that are ahead.
-		a.EmptyUntil = time.Now()
+		a.EmptyUntil = nowOf(l)
 	}
 	warnings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
 	err := l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {

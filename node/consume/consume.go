@@ -47,6 +47,8 @@ type Keeper struct {
 	// Await waits for an event after a position that the query may select. See [follow.Waiter].
 	Await func(ctx context.Context, q oncelog.Query, after uint64) (uint64, error)
 	Self  uuid.UUID
+	// Clock measures the age of events. It's optional, and defaults to time.Now.
+	Clock func() time.Time
 
 	// Deprecated: Ask, CatchUp, Knows and Answers are only used if Cluster is nil. They stand in for
 	// its methods Propose, CatchUp, Knows and Answers.
@@ -70,6 +72,8 @@ type Keeper struct {
 	// tick is the state machine's last tick, and seen is when this node saw it.
 	tick uint64
 	seen time.Time
+	// skipped is the last tick of SkipTo.
+	skipped uint64
 	// life ends when Stop is called.
 	life context.Context
 	end  context.CancelFunc
@@ -77,6 +81,9 @@ type Keeper struct {
 
 // Start prepares the keeper for use. All exported fields must be set, except deprecated ones.
 func (k *Keeper) Start() {
+	if k.Clock == nil {
+		k.Clock = time.Now
+	}
 	k.readTime = maxReadTime
 	k.lines = make(map[string]*line)
 	k.lags = make(map[string]*measured)
@@ -107,8 +114,10 @@ func (k *Keeper) changed(names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	state := k.FSM.Consumers()
-	k.tick = state.Tick
-	k.seen = time.Now()
+	if state.Tick >= k.skipped { // a node that is behind still applies entries from before the skip
+		k.tick = state.Tick
+		k.seen = time.Now()
+	}
 	if names == nil {
 		names = slices.Collect(maps.Keys(k.lines))
 	}
@@ -121,6 +130,23 @@ func (k *Keeper) changed(names []string) {
 		}
 		if state.Find(name) == nil {
 			delete(k.lags, name)
+		}
+	}
+}
+
+// SkipTo reports that a test clock has moved the log's own time to tick. Waiting workers then try again.
+func (k *Keeper) SkipTo(tick uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.skipped = tick
+	if tick > k.tick {
+		k.tick = tick
+		k.seen = time.Now()
+	}
+	for _, l := range k.lines {
+		select {
+		case l.skipped <- struct{}{}:
+		default:
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (k *Keeper) FurthestBehind(ctx context.Context, n int) (first []oncelog.Con
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	all := k.Known(ctx)
-	sortByNeed(all, time.Now())
+	sortByNeed(all, k.Clock())
 	return all[:min(n, len(all))], len(k.FSM.Consumers().All())
 }
 
@@ -178,7 +178,7 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	for _, f := range c.Failing {
 		shown.Waiting += m.waiting[f.ID]
 	}
-	if m.worst.isStuck(time.Now()) && c.FindFailing(m.worst.id) != nil {
+	if m.worst.isStuck(k.Clock()) && c.FindFailing(m.worst.id) != nil {
 		shown.Stuck = m.worst.id
 	}
 	if c.IsBlocked() {

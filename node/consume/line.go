@@ -27,6 +27,8 @@ type line struct {
 	turn chan struct{}
 	// woken gets a signal when the consumer has changed.
 	woken chan struct{}
+	// skipped tells that worker that a test clock has moved ahead.
+	skipped chan struct{}
 	// members counts the waiting requests by worker. The keeper's mu guards it.
 	members map[string]int
 }
@@ -36,7 +38,10 @@ func (k *Keeper) join(name, member string) *line {
 	defer k.mu.Unlock()
 	l := k.lines[name]
 	if l == nil {
-		l = &line{turn: make(chan struct{}, 1), woken: make(chan struct{}, 1), members: make(map[string]int)}
+		l = &line{
+			turn: make(chan struct{}, 1), woken: make(chan struct{}, 1), skipped: make(chan struct{}, 1),
+			members: make(map[string]int),
+		}
 		k.lines[name] = l
 	}
 	l.members[member]++
@@ -87,6 +92,8 @@ func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation,
 		}
 		select {
 		case <-l.woken:
+		case <-l.skipped:
+			return true, nil
 		case <-timer.C:
 			return true, nil
 		case err := <-arrived:

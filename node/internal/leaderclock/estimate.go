@@ -30,6 +30,9 @@ type Estimate struct {
 // Estimate returns what this node knows about the time. It never waits.
 func (c *Clock) Estimate() Estimate {
 	e := Estimate{Own: c.Own().Round(0), Latest: endOfTime}
+	if c.IsShared {
+		return Estimate{Own: e.Own, Earliest: e.Own, Latest: e.Own}
+	}
 	r := c.reached.Load()
 	if r == nil {
 		return e

@@ -25,8 +25,10 @@ type Clock struct {
 	// Own returns the time of the node's own clock.
 	Own func() time.Time
 	// Self is the node's id.
-	Self    uuid.UUID
-	reached atomic.Pointer[reading]
+	Self uuid.UUID
+	// IsShared means that Own is a test clock, which all nodes read. Their reports could only be outdated.
+	IsShared bool
+	reached  atomic.Pointer[reading]
 	// guessed is the last result of Stamp that wasn't sure, or nil.
 	guessed atomic.Pointer[sighting]
 }
@@ -71,6 +73,9 @@ var errNoClocks = fmt.Errorf("%w: the time on the other nodes' clocks isn't know
 // Quorum returns a time that the clocks of a quorum have reached. It returns an error if too few
 // nodes have responded to the last round of questions.
 func (c *Clock) Quorum() (time.Time, error) {
+	if c.IsShared {
+		return c.Own(), nil
+	}
 	r := c.reached.Load()
 	if r == nil {
 		return time.Time{}, errNoClocks

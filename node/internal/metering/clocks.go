@@ -30,8 +30,8 @@ func (s *Service) horizonFor(ctx context.Context, keep time.Duration) (horizon t
 	}
 	checkpoints, tick := s.Node.TimeCheckpoints()
 	times := append(recentPredictions(checkpoints, tick), now)
-	// In a new log, even the first checkpoint may be from the current error.
-	if start := s.started.Load(); start != nil && int64(tick) < probation.Milliseconds() {
+	// In a new log, even the first checkpoint may be from the current error. The monotonic clock misses a test's skips.
+	if start := s.started.Load(); start != nil && int64(tick) < probation.Milliseconds() && !s.HasTestClock {
 		// Round drops the monotonic reading, or a comparison wouldn't notice that the clock was set.
 		times = append(times, start.clock.Round(0).Add(time.Since(start.at)))
 	}

@@ -22,10 +22,7 @@ func (s *Service) expireHolds(ctx context.Context) {
 	published := s.Store.LastID()
 	repeat(ctx, func() time.Duration {
 		before := s.Store.Holds()
-		if before.Open() == 0 {
-			return idlePause
-		}
-		if now, leads := s.Node.Tick(); !leads || before.NextDeadline >= now {
+		if !s.hasDueHolds() {
 			return idlePause
 		}
 		begin := time.Now()
@@ -44,4 +41,29 @@ func (s *Service) expireHolds(ctx context.Context) {
 		published = last
 		return min(expiryRest*time.Since(begin), maxRest)
 	})
+}
+
+// hasDueHolds reports whether this node leads, and a hold's time is up.
+func (s *Service) hasDueHolds() bool {
+	holds := s.Store.Holds()
+	if holds.Open() == 0 {
+		return false
+	}
+	now, leads := s.Node.Tick()
+	return leads && holds.NextDeadline < now
+}
+
+// Expire ends all holds and hides all rows whose time is up, if this node leads. Unlike Run, it never rests.
+func (s *Service) Expire(ctx context.Context) error {
+	for s.hasDueHolds() {
+		if _, err := s.Cluster.Propose(ctx, raftfsm.NewExpireHolds()); err != nil {
+			return err
+		}
+	}
+	for _, m := range s.Store.Meters() {
+		if err := s.advanceHorizon(ctx, &m); err != nil {
+			return err
+		}
+	}
+	return nil
 }

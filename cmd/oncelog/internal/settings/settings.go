@@ -93,7 +93,7 @@ func ApplyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 
 // advice suggests the setting that the user probably meant, or else lists all settings.
 func advice(flags *pflag.FlagSet, name string) string {
-	known := cli.FlagNames(flags, ConfigFlag, TemporaryFlag, ApplyFlag, "help")
+	known := cli.FlagNames(flags, ConfigFlag, TemporaryFlag, ApplyFlag, ClockFlag, "help")
 	if near := cli.Similar(strings.ReplaceAll(name, "_", "-"), append(known, InboxTable)); len(near) > 0 {
 		return fmt.Sprintf("did you mean %s?", strings.Join(near, " or "))
 	}
@@ -262,7 +262,12 @@ const TemporaryFlag = "temporary"
 // ApplyFlag names the definitions of a temporary node, so it isn't a setting either.
 const ApplyFlag = "apply"
 
-func isForTests(flag string) bool { return flag == TemporaryFlag || flag == ApplyFlag }
+// ClockFlag gives a temporary node a test clock, which can delete data. Only the command line may ask for that.
+const ClockFlag = "clock"
+
+func isForTests(flag string) bool {
+	return flag == TemporaryFlag || flag == ApplyFlag || flag == ClockFlag
+}
 
 // IsTemporary reports whether the command line has --temporary.
 func IsTemporary(flags *pflag.FlagSet) bool {

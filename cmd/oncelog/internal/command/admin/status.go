@@ -201,6 +201,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
+	showTestClock(c, view.Nodes)
 	showDisks(c, view.Nodes)
 	showBackupStatus(c, view)
 	showAbsentFields(c, view.Nodes)
@@ -216,6 +217,18 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		showLostChanges(c, view.LostChanges)
 	}
 	return nil
+}
+
+func showTestClock(c *console.Console, nodes []oncelog.Member) {
+	var latest time.Time
+	for _, m := range nodes {
+		if m.TestClock && m.Clock.After(latest) {
+			latest = m.Clock
+		}
+	}
+	if !latest.IsZero() {
+		c.Print("\nThis cluster runs on a test clock, which shows %s UTC.", latest.UTC().Format(time.DateTime))
+	}
 }
 
 // showDisks prints a table of its own, because the first one has no room for more columns.

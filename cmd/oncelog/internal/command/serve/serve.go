@@ -68,7 +68,8 @@ variables override the file.
 With --temporary, the node is for a test. It uses free loopback ports and a new
 directory, ignores ONCELOG_* variables, and prints {"url":"..."} when it's
 ready. When its standard input closes, it stops and removes the directory. With
---apply, it first sets the definitions of a file, like "oncelog apply".`,
+--apply, it first sets the definitions of a file, like "oncelog apply". With
+--clock, it starts at a date, and POST /test/clock lets time pass.`,
 		Example: `  oncelog serve
   oncelog serve --name n1 --bootstrap-expect 3 --join 127.0.0.1:7947,127.0.0.1:7948`,
 		Args: cli.MaxArgs(0),
@@ -78,6 +79,9 @@ ready. When its standard input closes, it stops and removes the directory. With
 			}
 			if cmd.Flags().Changed(settings.ApplyFlag) {
 				return cli.Usagef(`--apply needs --temporary; for any other node, run "oncelog apply"`)
+			}
+			if cmd.Flags().Changed(settings.ClockFlag) {
+				return cli.Usagef("--clock needs --temporary, because advancing a clock deletes data")
 			}
 			if err := o.complete(cmd.Flags()); err != nil {
 				return err
@@ -89,6 +93,7 @@ ready. When its standard input closes, it stops and removes the directory. With
 	cmd.Flags().BoolVar(&o.node.Temporary, settings.TemporaryFlag, false,
 		"run a node for a test, and remove its data at the end")
 	cmd.Flags().String(settings.ApplyFlag, "", "with --temporary: start with the definitions in this `file`")
+	cmd.Flags().String(settings.ClockFlag, "", "with --temporary: start a test clock at this `date`, such as 2030-01-15")
 	return cmd
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
@@ -37,6 +38,12 @@ func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *
 			return cli.UsageError{Err: err}
 		}
 	}
+	if flags.Changed(settings.ClockFlag) {
+		if o.node.TestClock, err = newTestClock(flags); err != nil {
+			return err
+		}
+	}
+	o.node.MayLoseReplies = true
 	const freePort = "127.0.0.1:0"
 	o.node.RaftAddr, o.node.GossipAddr = freePort, freePort
 	if !flags.Changed("http-addr") {
@@ -62,6 +69,24 @@ func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *
 		stop(errInputClosed)
 	}()
 	return serve(ctx, c, *o)
+}
+
+func newTestClock(flags *pflag.FlagSet) (*node.TestClock, error) {
+	for _, name := range []string{"backup-to", "cluster-name"} {
+		if flags.Changed(name) {
+			return nil, cli.Usagef("--%s with --clock: a node with a test clock must stay apart from real data; leave one out", name)
+		}
+	}
+	text := flags.Lookup(settings.ClockFlag).Value.String()
+	start, err := oncelog.ParseTimestamp(text)
+	if err != nil {
+		return nil, cli.Usagef("--clock %q: %w", text, err)
+	}
+	clock, err := node.NewTestClock(start)
+	if err != nil {
+		return nil, cli.Usagef("--clock %q: %w", text, err)
+	}
+	return clock, nil
 }
 
 // runTemporary runs a node, and prints its URL once it accepts events and has the definitions, which may be nil.

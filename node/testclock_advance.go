@@ -1,0 +1,148 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/raftfsm"
+)
+
+const (
+	// An era of keys must end before it can age, so an advance takes up to maxSteps steps of at least minStep.
+	maxSteps = 32
+	minStep  = 24 * time.Hour
+	// leaderPatience is how long a step keeps trying, for example while there is no leader.
+	leaderPatience = 30 * time.Second
+)
+
+// Advance lets d pass, and returns when everything that was due has happened. It needs a leader, and waits for one.
+//
+// After an [oncelog.ErrInvalid], nothing has moved. After an [oncelog.ErrOutcomeUnknown], the clock may have moved
+// partway, and [TestClock.AdvanceTo] completes the advance.
+func (c *TestClock) Advance(ctx context.Context, d time.Duration) error {
+	if d < 0 {
+		return invalidAdvance("must not be negative, because the test clock never moves back")
+	}
+	return c.advance(ctx, func() time.Duration { return d })
+}
+
+// AdvanceTo is like [TestClock.Advance] with a target. A target in the past moves nothing, so retrying is always safe.
+func (c *TestClock) AdvanceTo(ctx context.Context, t time.Time) error {
+	return c.advance(ctx, func() time.Duration { return max(t.Sub(c.Now()), 0) })
+}
+
+func invalidAdvance(detail string) error {
+	return &oncelog.ValidationError{What: "advance", Fields: []oncelog.FieldError{{Detail: detail}}}
+}
+
+// advance waits for other advances, and only then asks how far to go.
+func (c *TestClock) advance(ctx context.Context, distance func() time.Duration) error {
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return c.unfinished(ctx.Err())
+	}
+	left := distance()
+	if c.Now().Add(left).Year() > lastTestYear {
+		return invalidAdvance(fmt.Sprintf("the test clock can't go beyond the year %d", lastTestYear))
+	}
+	for length := max(minStep, left/maxSteps); ; left -= length {
+		if err := c.step(ctx, min(left, length)); err != nil {
+			return c.unfinished(err)
+		}
+		if left <= length {
+			return nil
+		}
+	}
+}
+
+func (c *TestClock) unfinished(reason error) error {
+	return fmt.Errorf("%w: the test clock has only reached %s; to finish, advance it to the target's date: %s",
+		oncelog.ErrOutcomeUnknown, c.Now().Format(time.RFC3339), reason.Error())
+}
+
+func (c *TestClock) step(ctx context.Context, d time.Duration) error {
+	// The newest events only start to age with a checkpoint.
+	leader, err := c.atLeader(ctx, (*Node).addCheckpoint)
+	if err != nil {
+		return err
+	}
+	c.skip(leader, d)
+	_, err = c.atLeader(ctx, (*Node).doDueWork)
+	return err
+}
+
+// leaderWork is something that only a leader can do, and that is safe to repeat.
+type leaderWork func(*Node, context.Context) error
+
+// atLeader retries work until one leader has done all of it, and returns that node.
+func (c *TestClock) atLeader(ctx context.Context, work leaderWork) (*Node, error) {
+	const maxPause = 50 * time.Millisecond
+	begin := time.Now()
+	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
+		leader, err := c.attempt(ctx, work)
+		if err == nil || time.Since(begin) > leaderPatience || !sleep.For(ctx, pause) {
+			return leader, err
+		}
+	}
+}
+
+func (c *TestClock) attempt(ctx context.Context, work leaderWork) (*Node, error) {
+	leader, term := c.leader()
+	if leader == nil {
+		return nil, errors.New("there is no leader")
+	}
+	// A leader that is cut off would hold the work until its request times out.
+	ctx, cancel := cancelOn(ctx, leader.leaderMoved())
+	defer cancel()
+	if err := work(leader, ctx); err != nil {
+		return nil, err
+	}
+	// A node that doesn't lead skips its work without an error.
+	if now, _ := leader.group.Leads(); now != term {
+		return nil, errors.New("the leader has changed")
+	}
+	return leader, nil
+}
+
+// leader returns the node that leads in the latest term, or nil.
+func (c *TestClock) leader() (leader *Node, latest uint64) {
+	for _, n := range c.running() {
+		if term, err := n.group.Leads(); err == nil && term > latest {
+			leader, latest = n, term
+		}
+	}
+	return leader, latest
+}
+
+// addCheckpoint writes the leader's two times to the log.
+func (n *Node) addCheckpoint(ctx context.Context) error {
+	// The log counts milliseconds. A checkpoint needs a later one than the last, and a hold lasts through its last one.
+	time.Sleep(time.Millisecond)
+	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
+	tick := n.group.Tick()
+	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(tick, last)); err != nil {
+		return err
+	}
+	all := n.group.FSM.TimeCheckpoints()
+	if len(all) == 0 || all[len(all)-1].Tick < tick || all[len(all)-1].Last < last {
+		return errors.New("another time checkpoint came first")
+	}
+	return nil
+}
+
+// doDueWork does now what the leader's background work would do within seconds.
+func (n *Node) doDueWork(ctx context.Context) error {
+	// Keys wait for their events and holds, and an era may need a survey before it's dropped.
+	for _, work := range []func(context.Context) error{n.addCheckpoint, n.meters.Expire, n.retention.Work, n.keys.Work, n.keys.Work} {
+		if err := work(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

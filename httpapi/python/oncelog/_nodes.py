@@ -222,6 +222,9 @@ class Request:
         status = outcome.status_code
         if _is_cut_off_problem(outcome):
             raise _Retry(f"a response with the status {status} was cut off")
+        if status == 424 and _problem(outcome).get("code") == "outcome_unknown":
+            node.failure = _problem(outcome)["detail"]  # A test has lost the reply, so that its service must retry.
+            raise self._nodes.unavailable()
         if status >= 500 or status in (408, 425, 429):
             problem, after = _problem(outcome), outcome.headers.get("Retry-After", "")
             if self._shared and (problem.get("errors") or problem.get("code") == "too_many_holds"):

@@ -4,18 +4,31 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from contextlib import closing
+from datetime import date, datetime, timedelta
+from http.client import HTTPConnection
+from typing import Any
 
-from ._errors import Error
+from ._errors import Error, Invalid, Unavailable
+from ._json import moment
+
+_MISSING = {
+    "/test/clock": 'the node has no test clock: use Node(clock="2030-01-15"), or set oncelog_clock in pytest.ini',
+    "/test/lose-next-reply": "this version of the oncelog program can't lose a reply: get the current one",
+}
 
 
 class Node:
     """An empty node at `url`. It ends with stop(), with its `with` block, or with this process.
 
-    `apply` names a file for "oncelog apply", whose definitions the node starts with.
+    `apply` names a file for "oncelog apply", whose definitions the node starts with. `clock` starts a test
+    clock at a date such as "2030-01-15", which is in UTC unless it has an offset.
     """
 
-    def __init__(self, *, apply: str | os.PathLike[str] | None = None) -> None:
+    def __init__(self, *, apply: str | os.PathLike[str] | None = None, clock: str | date | None = None) -> None:
         flags = [] if apply is None else ["--apply", os.fspath(apply)]
+        if clock is not None:
+            flags += ["--clock", _date_text(clock)]
         binary = os.environ.get("ONCELOG_BINARY") or "oncelog"
         advice = (
             "get the current program from https://github.com/oncelog/oncelog/releases, "
@@ -32,6 +45,41 @@ class Node:
             self.stop()
             raise Error(f"{binary} has started no node, and its output says why. If it's too old, {advice}") from None
 
+    def now(self) -> datetime:
+        """Return the time of the test clock, which keeps running."""
+        return moment(self._call("GET", "/test/clock")["now"])
+
+    def advance(self, by: str | float | timedelta | None = None, *, to: str | date | None = None) -> datetime:
+        """Move the test clock ahead, and return its time once everything that was due has happened.
+
+        `by` is a duration such as "31d", or a number of seconds. If `to` is in the past, nothing moves.
+        """
+        body = {}
+        if by is not None:
+            body["by"] = _duration_text(by)
+        if to is not None:
+            body["to"] = _date_text(to)
+        return moment(self._call("POST", "/test/clock", json.dumps(body))["now"])
+
+    def lose_next_reply(self) -> None:
+        """Let the next publish or settle store its event, and then raise Unavailable."""
+        self._call("POST", "/test/lose-next-reply", "{}")
+
+    def _call(self, method: str, path: str, body: str | None = None) -> Any:
+        # A client would retry, and so advance twice.
+        try:
+            with closing(HTTPConnection(self.url.removeprefix("http://"))) as connection:
+                connection.request(method, path, body, {"Content-Type": "application/json"})
+                response = connection.getresponse()
+                result = json.loads(response.read() or "{}")
+        except OSError as error:
+            raise Unavailable(f"the node at {self.url} has stopped: {error}") from None
+        if response.status == 404:
+            raise Invalid(_MISSING[path], result)
+        if response.status >= 400:
+            raise (Unavailable if response.status >= 500 else Invalid)(result["detail"], result)
+        return result
+
     def stop(self) -> None:
         """Stop the node, and wait until it has removed its data."""
         with self._process:
@@ -42,3 +90,15 @@ class Node:
 
     def __exit__(self, *_: object) -> None:
         self.stop()
+
+
+def _date_text(value: str | date) -> str:
+    if isinstance(value, datetime) and value.utcoffset() is None:
+        raise Invalid(f"{value} has no time zone: set tzinfo")
+    return str(value)
+
+
+def _duration_text(value: str | float | timedelta) -> str:
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    return f"{value:f}s" if isinstance(value, (int, float)) else str(value)

@@ -217,6 +217,10 @@ export class Exchange {
         // A proxy may end a response early without an error. Without its code, a refusal would look like bad input.
         if (headers["content-type"]?.startsWith("application/problem+json"))
             JSON.parse(outcome.text);
+        if (status === 424 && problemOf(outcome).code === "outcome_unknown") {
+            node.failure = problemOf(outcome).detail; // A test has lost the reply, so that its service must retry.
+            throw this.cluster.unavailable();
+        }
         if (status >= 500 || [408, 425, 429].includes(status)) {
             const seconds = Number(headers["retry-after"]) || 0;
             this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);

@@ -29,7 +29,7 @@ function logUnfinished(): void {
   const note = "oncelog: the process is exiting; send this event again:";
   let rest = Buffer.from([...unfinished].map(({ event }) => `${note} ${stringify(event)}\n`).join(""));
   // console.error would drop what doesn't fit into a pipe.
-  for (const end = Date.now() + 10_000; rest.length > 0 && Date.now() < end; ) {
+  for (const end = performance.now() + 10_000; rest.length > 0 && performance.now() < end; ) {
     try {
       rest = rest.subarray(writeSync(2, rest));
     } catch (error) {

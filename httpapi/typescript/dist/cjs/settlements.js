@@ -31,7 +31,7 @@ function logUnfinished() {
     const note = "oncelog: the process is exiting; send this event again:";
     let rest = Buffer.from([...unfinished].map(({ event }) => `${note} ${(0, json_js_1.stringify)(event)}\n`).join(""));
     // console.error would drop what doesn't fit into a pipe.
-    for (const end = Date.now() + 10000; rest.length > 0 && Date.now() < end;) {
+    for (const end = performance.now() + 10000; rest.length > 0 && performance.now() < end;) {
         try {
             rest = rest.subarray((0, node_fs_1.writeSync)(2, rest));
         }

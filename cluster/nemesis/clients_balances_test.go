@@ -59,7 +59,7 @@ func (w *wallets) run(ctx context.Context) {
 	running.Go(func() { w.change(ctx) })
 	for i := range w.size.payers {
 		running.Go(func() {
-			for p := w.payer(i); sleep.For(ctx, spendingRound-w.Now()%spendingRound); {
+			for p := w.payer(i); sleep.For(ctx, spendingRound-w.elapsed()%spendingRound); {
 				p.act(ctx)
 			}
 		})
@@ -78,11 +78,11 @@ func (w *wallets) payer(i int) *payer {
 
 // act grants, uses or refunds an amount, and sometimes reads the balance.
 func (p *payer) act(ctx context.Context) {
-	generation := int(p.Now() / spendingRound / walletRounds)
+	generation := int(p.elapsed() / spendingRound / walletRounds)
 	b := history.Booking{Customer: fmt.Sprint("w", generation), Amount: 1 + p.random.IntN(9), Day: p.random.IntN(walletDays), Sent: p.Now()}
 	// A settlement only surely fits if nothing lowers the room of its hold. So the customers with holds get no
-	// negative amounts and no overdraft, and use one day.
-	holds := p.random.IntN(3) == 0
+	// negative amounts and no overdraft, and use one day. A test clock could end any hold before its settlement.
+	holds := p.random.IntN(3) == 0 && !p.hasTestClock
 	if holds {
 		b.Customer, b.Day = fmt.Sprint("h", generation), 1
 	} else if b.Limit = 5 * p.random.IntN(2); p.random.IntN(4) == 0 {
@@ -123,7 +123,7 @@ func (p *payer) act(ctx context.Context) {
 // moveToThePresent changes a booking's times, because thresholds only see the allowances that are valid when an event is
 // stored. Most of these expire while their customer is active. The others outlast any wrong clock.
 func (p *payer) moveToThePresent(b *history.Booking) {
-	b.At = time.Now().UTC().Truncate(time.Second)
+	b.At = p.date().UTC().Truncate(time.Second)
 	if b.Starts != "" {
 		length := []time.Duration{time.Second, time.Second, 2 * time.Second, 1000 * time.Hour}[p.random.IntN(4)]
 		b.Starts, b.Expires = b.At.Format(time.RFC3339), b.At.Add(length).Format(time.RFC3339)

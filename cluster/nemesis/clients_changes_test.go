@@ -21,7 +21,7 @@ import (
 // revisions since it was made, so the other clients must not notice. The pauses grow, so that the revisions last an hour.
 func (w *wallets) change(ctx context.Context) {
 	p, m := w.payer(payers+1), history.RevisedWallet
-	for n := 1; n < oncelog.MaxMeterRevisions && sleep.For(ctx, max(300*time.Millisecond, p.Now()/12)); n++ {
+	for n := 1; n < oncelog.MaxMeterRevisions && sleep.For(ctx, max(300*time.Millisecond, p.elapsed()/12)); n++ {
 		request, cancel := context.WithTimeout(ctx, meterTimeout)
 		switch _, err := p.node().Client().ChangeMeter(request, m.Name, nthChange(n)); {
 		case err == nil:

@@ -25,7 +25,7 @@ const (
 	// Each round has fewer new jobs than there are holders. Each customer gets a new allowance after two
 	// rounds, which isn't enough for all of its jobs.
 	jobCustomers = 2
-	// longTTL outlasts every run, so only a settlement or a release can end such a hold.
+	// longTTL outlasts every run without a test clock, so only a settlement or a release can end such a hold.
 	longTTL = oncelog.MaxHoldTTL
 )
 
@@ -42,7 +42,7 @@ func (j jobs) run(ctx context.Context) {
 	for i := range j.size.holders {
 		running.Go(func() {
 			w := jobWorker{spender{asker: j.asker(first + i)}}
-			for sleep.For(ctx, spendingRound-j.Now()%spendingRound) {
+			for sleep.For(ctx, spendingRound-j.elapsed()%spendingRound) {
 				w.serve(ctx, w.nextJob())
 			}
 		})
@@ -55,7 +55,7 @@ type jobWorker struct{ spender }
 // nextJob returns the settlement of a job of this round. Sometimes it returns an earlier job, which may be
 // paid, or whose hold may be about to expire. The key determines the row and the cost.
 func (w *jobWorker) nextJob() history.Operation {
-	round, number := int(w.Now()/spendingRound), w.random.IntN(w.size.holders/2)
+	round, number := int(w.elapsed()/spendingRound), w.random.IntN(w.size.holders/2)
 	if w.random.IntN(3) == 0 {
 		round = max(0, round-w.random.IntN(6))
 	}

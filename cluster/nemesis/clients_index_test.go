@@ -39,7 +39,7 @@ func (l *lookups) run(ctx context.Context) {
 func (l *lookups) compare(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
-	generations := int(l.Now()/spendingRound/walletRounds) + 1
+	generations := int(l.elapsed()/spendingRound/walletRounds) + 1
 	q := oncelog.Query{
 		Where: []string{fmt.Sprint("customer=w", l.random.IntN(generations)), fmt.Sprint("customer=h", l.random.IntN(generations))},
 		// The wallets' events are never erased, so the answer up to an acknowledged one doesn't change.

@@ -67,7 +67,7 @@ func (s *shipper) run(ctx context.Context) {
 	}
 	for sleep.For(ctx, chunkInterval) {
 		newest := len(s.chunks)
-		s.chunks = append(s.chunks, time.Now())
+		s.chunks = append(s.chunks, s.date())
 		send(newest, size)
 		send(s.random.IntN(newest+1), fewLines)
 		// These are the lines whose keys may be expiring right now.
@@ -92,7 +92,7 @@ func (s *shipper) send(ctx context.Context, n *cluster.Node, chunk, lines int, c
 	o.Payload, o.Back = otherPayload, s.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if errors.Is(err, oncelog.ErrInvalid) && strings.Contains(err.Error(), "too old") && time.Since(created) > linesRule.KeepKeys {
+	if errors.Is(err, oncelog.ErrInvalid) && strings.Contains(err.Error(), "too old") && s.date().Sub(created) > linesRule.KeepKeys {
 		s.tooOld++
 		return
 	}

@@ -63,7 +63,7 @@ func (al *allowances) run(ctx context.Context) {
 	for i := range al.size.spenders {
 		running.Go(func() {
 			s := spender{asker: al.asker(first + i)}
-			for sleep.For(ctx, spendingRound-al.Now()%spendingRound) {
+			for sleep.For(ctx, spendingRound-al.elapsed()%spendingRound) {
 				s.spend(ctx)
 			}
 		})
@@ -109,7 +109,7 @@ func (s *spender) spend(ctx context.Context) {
 func (s *spender) nextCharge() history.Operation {
 	s.sent++
 	o := history.Operation{Key: oncelog.Key{Topic: rig.UsageTopic, EventID: fmt.Sprint(s.name, "-", s.sent)}, Payload: otherPayload}
-	o.Row = fmt.Sprintf("c%d/%d", s.random.IntN(customers), s.Now()/(2*spendingRound))
+	o.Row = fmt.Sprintf("c%d/%d", s.random.IntN(customers), s.elapsed()/(2*spendingRound))
 	// Fewer spenders spend more each, so that they still reach the limit.
 	o.Amount, o.Limit = 1+s.random.IntN(10*spenders/s.size.spenders), allowance+s.random.IntN(3)
 	if s.random.IntN(10) == 0 {

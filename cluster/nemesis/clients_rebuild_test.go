@@ -30,7 +30,7 @@ func (w *wallets) rebuild(ctx context.Context) {
 	p, m := w.payer(payers), rebuiltWallet("rebuilt")
 	for reads := 0; sleep.For(ctx, 200*time.Millisecond); {
 		request, cancel := context.WithTimeout(ctx, meterTimeout)
-		generation := int(p.Now() / spendingRound / walletRounds)
+		generation := int(p.elapsed() / spendingRound / walletRounds)
 		// Recent customers were counted around the moment at which the balance became live.
 		b := history.Booking{Customer: fmt.Sprint("w", generation-p.random.IntN(3)), Day: p.random.IntN(walletDays)}
 		switch err := w.look(request, p.node(), m.Name, b); {

@@ -48,7 +48,7 @@ func requireRule(t *testing.T, c *cluster.Cluster, rule oncelog.RetentionRule) {
 func (a *aging) run(ctx context.Context) {
 	for sleep.For(ctx, rig.Between(a.random, 0, time.Second)) {
 		newest := len(a.sent)
-		a.sent = append(a.sent, time.Now())
+		a.sent = append(a.sent, a.date())
 		for _, number := range []int{newest, a.random.IntN(newest + 1)} {
 			if position := a.publishOwn(ctx, rig.Event(agingRule.Topic, strconv.Itoa(number))); position != 0 {
 				a.acked = append(a.acked, number)
@@ -75,7 +75,7 @@ func (a *aging) checkKept(ctx context.Context) (int, error) {
 	}
 	a.removed++
 	youngest := slices.Max(gone)
-	if age := time.Since(a.sent[youngest]); age < agingRule.MaxAge {
+	if age := a.date().Sub(a.sent[youngest]); age < agingRule.MaxAge {
 		a.fault(fmt.Errorf("%s has removed %s/%d after %s", n, agingRule.Topic, youngest, age))
 	}
 	return len(kept), nil

@@ -52,7 +52,7 @@ func (c *coverage) add(s *simulation) {
 	defer c.mu.Unlock()
 	c.seeds++
 	c.operations += len(s.traffic.All())
-	c.virtual += s.traffic.Now()
+	c.virtual += s.traffic.elapsed()
 	c.longestWait = max(c.longestWait, s.longestWait)
 	for _, f := range s.features {
 		c.features.add(counts{f.name: 1})
@@ -60,6 +60,10 @@ func (c *coverage) add(s *simulation) {
 	c.faults.add(s.faults)
 	c.states.add(s.watcher.states())
 	c.states.add(s.clientStates())
+	if s.calendar != nil {
+		c.features.add(counts{"test clock": 1})
+		c.states.add(s.calendar.states())
+	}
 }
 
 // clientStates counts the rare states that the clients have seen.

@@ -31,6 +31,8 @@ type plan struct {
 	mixesSettings bool
 	// keepsSlowLeaders turns off the handover of a leader that is slow or has lost a link.
 	keepsSlowLeaders bool
+	// hasTestClock lets months pass. Such nodes can have neither backups nor wrong clocks.
+	hasTestClock bool
 }
 
 // smallSize leaves most of the CPU time for faults.
@@ -74,8 +76,12 @@ func randomPlan(seed uint64) plan {
 		possible = nodeFaults
 		p.foundingFaults = 0
 	}
+	p.hasTestClock = seed%4 == 3 && !slices.Contains(p.features, "backups")
+	if p.hasTestClock {
+		possible = slices.DeleteFunc(slices.Clone(possible), func(f simulatedFault) bool { return strings.Contains(f.name, "clock") })
+	}
 	p.faults = pick(random, 3+random.IntN(5), possible)
-	if main.actsAfter > 0 {
+	if main.actsAfter > 0 && !p.hasTestClock {
 		p.calm = main.actsAfter
 		p.rounds = 120
 		p.features = p.features[:1] // other clients would spend these minutes without any fault
@@ -111,5 +117,9 @@ func (p plan) configure(c *node.Config, random *rand.Rand) {
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(append([]string{"events"}, p.features...), ", "))
+	features := append([]string{"events"}, p.features...)
+	if p.hasTestClock {
+		features = append(features, "test clock")
+	}
+	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(features, ", "))
 }

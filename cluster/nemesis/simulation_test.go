@@ -44,6 +44,9 @@ func TestSimulation(t *testing.T) {
 		s.found()
 		s.run(t, s.storm)
 		s.requireWhole(t)
+		if s.calendar != nil {
+			s.requireClosedMonths()
+		}
 		covered.add(s)
 	})
 	t.Log(covered.report(cpuTime() - cpu))
@@ -72,6 +75,8 @@ type simulation struct {
 	watcher  *watcher
 	// clocks has the offset of each node's clock.
 	clocks map[string]*atomic.Int64
+	// calendar is nil unless the plan has a test clock.
+	calendar *calendar
 
 	// silenced has the directions between nodes that are cut. unhealthy has the nodes whose links are slow, or whose
 	// clients don't hear them. throttled has those of them whose links carry little.
@@ -105,6 +110,9 @@ func newSimulation(t *testing.T, p plan) *simulation {
 	})
 	s.workload = newWorkload(t, newTraffic(s.nodes.Nodes(), p.seed, p.size), s.nodes.Cluster, dir, note)
 	s.shipper.hasTinyEras = true
+	if p.hasTestClock {
+		s.startCalendar()
+	}
 	s.use(t, p.features...)
 	for _, n := range s.nodes.Nodes() {
 		s.clocks[n.Name()] = new(atomic.Int64)
@@ -137,6 +145,9 @@ func (s *simulation) configure(c *node.Config) {
 	c.Clock = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
 	c.Logger = slog.New(watchedOutput{c.Logger.Handler(), s.watcher, c.Name})
 	s.plan.configure(c, s.random)
+	if s.calendar != nil {
+		s.calendar.configure(c)
+	}
 }
 
 func (s *simulation) start(n *cluster.Node) {
@@ -171,6 +182,10 @@ func (s *simulation) storm(ctx context.Context) {
 	defer s.requests.Wait()
 	defer stop()
 	s.requests.Go(func() { s.readAfterElections(reading) })
+	if s.calendar != nil {
+		s.createLedger()
+		s.requests.Go(func() { s.calendar.run(reading, s.note) })
+	}
 
 	time.Sleep(s.plan.calm)
 	for range s.plan.rounds {

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node"
 )
 
 // traffic is a set of clients that keep publishing a few keys, reading them, and reading the
@@ -27,6 +28,10 @@ type traffic struct {
 	nodes []*cluster.Node
 	seed  uint64
 	size  sizes
+	begin time.Time
+	// date is the clients' clock.
+	date         func() time.Time
+	hasTestClock bool
 	// reads is the consistency of the reads that the history records as linearizable. It differs
 	// from oncelog.Linearizable only in the test of the checks themselves.
 	reads oncelog.Consistency
@@ -71,10 +76,20 @@ var fullSize = sizes{
 func newTraffic(nodes []*cluster.Node, seed uint64, size sizes) *traffic {
 	patiences := []time.Duration{300 * time.Millisecond, time.Second, 4 * time.Second, 9 * time.Second}
 	return &traffic{
-		Recorder: history.NewRecorder(), nodes: nodes, seed: seed, size: size, patiences: patiences,
-		lines: rig.HTTPClient(nodes[0]),
+		Recorder: history.NewRecorder(time.Now), nodes: nodes, seed: seed, size: size, patiences: patiences,
+		lines: rig.HTTPClient(nodes[0]), begin: time.Now(), date: time.Now,
 	}
 }
+
+// useTestClock must be called before the first request.
+func (tr *traffic) useTestClock(clock *node.TestClock) {
+	tr.Recorder = history.NewRecorder(clock.Now)
+	tr.date = clock.Now
+	tr.hasTestClock = true
+}
+
+// elapsed sets the clients' pace. Unlike the history's time, it doesn't skip with a test clock.
+func (tr *traffic) elapsed() time.Duration { return time.Since(tr.begin) }
 
 const (
 	// trafficTopic is the topic of all keys.

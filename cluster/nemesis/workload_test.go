@@ -125,7 +125,9 @@ func (w *workload) eachFeature(t *testing.T, which func(feature) step) {
 // run calls during while the clients send requests. It returns after all requests have a response or have failed.
 func (w *workload) run(t *testing.T, during func(context.Context)) {
 	t.Helper()
-	requireRule(t, w.cluster, oncelog.RetentionRule{Topic: trafficTopic, MaxAge: keptFor})
+	if !w.traffic.hasTestClock {
+		requireRule(t, w.cluster, oncelog.RetentionRule{Topic: trafficTopic, MaxAge: keptFor})
+	}
 	w.eachFeature(t, func(f feature) step { return f.start })
 	loading, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -140,7 +142,7 @@ func (w *workload) run(t *testing.T, during func(context.Context)) {
 	during(t.Context())
 }
 
-// keptFor is longer than every run, so retention must not remove any event, whatever the nodes'
+// keptFor is longer than every run without a test clock, so retention must not remove any event, whatever the nodes'
 // clocks show. Otherwise, a reader gets an error that the API doesn't allow here.
 const keptFor = 10 * time.Hour
 

@@ -15,6 +15,7 @@ import (
 
 // Recorder has all requests of the clients with their responses, in the order of the responses.
 type Recorder struct {
+	clock func() time.Time
 	begin time.Time
 
 	// mu guards ops.
@@ -22,8 +23,8 @@ type Recorder struct {
 	ops []Operation
 }
 
-// NewRecorder starts an empty history.
-func NewRecorder() *Recorder { return &Recorder{begin: time.Now()} }
+// NewRecorder starts an empty history. Its clock must be the one by which holds expire.
+func NewRecorder(clock func() time.Time) *Recorder { return &Recorder{clock: clock, begin: clock()} }
 
 // Operation is a request and its response. A batch is recorded as one operation per event, all with
 // the same times.
@@ -108,7 +109,7 @@ func (o Operation) String() string {
 }
 
 // Now returns the time since the start of the history.
-func (h *Recorder) Now() time.Duration { return time.Since(h.begin) }
+func (h *Recorder) Now() time.Duration { return h.clock().Sub(h.begin) }
 
 // Add records operations.
 func (h *Recorder) Add(ops ...Operation) {

@@ -120,7 +120,7 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 		"close a month":                    {"balances.md", "meter statement"},
 		"show a customer their calls":      {"getting-started.md", "where=customer="},
 		"run on one machine":               {"one-machine.md", "ONCELOG_BACKUP_TO"},
-		"test a service":                   {"configuration.md", "serve --temporary"},
+		"test a service":                   {"testing.md", "serve --temporary"},
 		"get events into a warehouse":      {"export.md", "oncelog export"},
 		"look up the flags of publish":     {"commands.md", "--event-id-from"},
 		"keep events for 90 days":          {"retention.md", "--max-age 90d"},

@@ -17,16 +17,17 @@ import (
 
 const repository = "../.."
 
-// The examples of the README and the guide work in a new module, with the guide's own commands.
+// The examples of the README and the guides work in a new module, with the guides' own commands.
 func TestTheDocumentsInAnotherModule(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	guide := readFile(t, repository, "docs/go.md")
+	guide := readFile(t, repository, "docs/go.md") + readFile(t, repository, "docs/testing.md")
 	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
-	require.Len(t, code, 5)
-	newClient, service, tests, holdTest := code[0], code[1], code[2]+code[4], code[3]
+	require.Len(t, code, 6)
+	newClient, service, trialTest, tests, holdTest := code[0], code[1], code[2], code[3]+code[5], code[4]
+	require.Equal(t, readFile(t, repository, "docs/examples/billing/trial_test.go"), trialTest)
 	commands := codeBlocks(guide, "sh")
-	getClient, getClustertest, runShop := commands[0], commands[1], commands[2]
+	getClient, runShop, getClustertest := commands[0], commands[1], commands[2]
 	// The new modules stay offline, so this fetches what they need, unless Go already has it.
 	runScript(t, repository, "go mod graph >/dev/null; go list -test -deps . ./httpapi/client ./docs/examples/embedded >/dev/null")
 
@@ -41,9 +42,10 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.NotRegexp(t, `pebble|hashicorp`, readFile(t, m.dir, "go.sum"), "users of the client download the server")
 
 		m.write("billing_test.go", tests)
+		m.write("trial_test.go", trialTest)
 		m.write("hold_test.go", holdTest)
 		m.write("faults_test.go", strings.Replace(readFile(t, ".", "synctest_test.go"), "clustertest_test", "billing", 1))
-		require.Equal(t, 4, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
+		require.Equal(t, 5, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
 		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
 		require.Contains(t, m.run("! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})
@@ -98,7 +100,7 @@ func readFile(t *testing.T, dir, name string) string {
 }
 
 func codeBlocks(document, language string) (blocks []string) {
-	for _, block := range regexp.MustCompile("```"+language+"\n([^`]*)```").FindAllStringSubmatch(document, -1) {
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(document, -1) {
 		blocks = append(blocks, block[1])
 	}
 	return blocks

@@ -47,14 +47,6 @@ func codeOf(t *testing.T, page, language string) (code, output string) {
 	return match[1], match[2]
 }
 
-// testOf returns the test in a package's README.
-func testOf(t *testing.T, page, language string) string {
-	t.Helper()
-	_, section, _ := strings.Cut(page, "## Tests")
-	code, _ := codeOf(t, section+"\n", language)
-	return code
-}
-
 // outside returns the variables of a program that knows nothing about this checkout.
 func outside(n nodes) []string { return environment(n.targets(), "PYTHONPATH=") }
 
@@ -86,8 +78,8 @@ assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name f
 			code, output := codeOf(t, page, "python")
 			requireOutput(t, output, run(t, dir, outside(n), installed, "-c", code))
 
-			require.NoError(t, os.WriteFile(dir+"/test_readme.py", []byte(testOf(t, page, "python")), 0o600))
-			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "test_readme.py"), "1 passed")
+			require.NoError(t, os.WriteFile(dir+"/test_plain.py", []byte("def test(oncelog_node): assert oncelog_node.url"), 0o600))
+			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "test_plain.py"), "1 passed")
 			require.NoError(t, os.CopyFS(dir+"/defined", fstest.MapFS{
 				"pytest.ini": {Data: []byte("[pytest]\noncelog_apply = d.toml")},
 				"d.toml":     {Data: []byte("meter.m.topic = 'a'")},
@@ -124,7 +116,10 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	code, output := codeOf(t, page, "ts")
 	require.NoError(t, os.WriteFile(dir+"/readme.mjs", []byte(code), 0o600))
 	requireOutput(t, output, run(t, dir, env, node, "readme.mjs"))
-	require.NoError(t, os.WriteFile(dir+"/test.mjs", []byte(testOf(t, page, "ts")), 0o600))
+	for language, name := range map[string]string{"js": "test.mjs", "toml": "definitions.toml"} {
+		block, _ := codeOf(t, document(t, guideToTests), language)
+		require.NoError(t, os.WriteFile(dir+"/"+name, []byte(block), 0o600))
+	}
 	require.Contains(t, run(t, dir, append(env, binary(t)), node, "--test", "test.mjs"), "pass 1")
 
 	// Every Node.js that the manifest allows can require the package, and errors survive a minifier.

@@ -186,6 +186,9 @@ func (s *Server) readAdmitted(
 func (s *Server) store(r *http.Request, timeout time.Duration, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
+	if prefers(r.Header, "urgent") {
+		ctx = context.WithValue(ctx, urgentKey{}, true)
+	}
 	return s.publishEvents(ctx, events)
 }
 

@@ -1,9 +1,16 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 	"strings"
 )
+
+// IsUrgent reports whether the context of [Publisher.Publish] belongs to a request with "Prefer: urgent". Its events
+// shouldn't wait behind bulk loads.
+func IsUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }
+
+type urgentKey struct{}
 
 // prefers reports whether the Prefer header (RFC 7240) contains a preference, such as "return=minimal".
 func prefers(h http.Header, preference string) bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/ingest"
 )
@@ -99,6 +100,9 @@ func (n *Node) storeEvents(
 	pieces := ingest.SplitLimited(events, limits.Limits, deadline)
 	if expectsConflicts {
 		ingest.ExpectConflicts(pieces)
+	}
+	if httpapi.IsUrgent(ctx) {
+		ingest.MarkUrgent(pieces)
 	}
 	receipts = ingest.NewReceipts(events)
 	if err := n.take(pieces, n.proposer.Reserve); err != nil {

@@ -114,3 +114,32 @@ func TestBatchesFitThroughAProxy(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinedHoldsSettlementsAndChecksStaySmall(t *testing.T) {
+	each(t, func(s *scene) {
+		payload := s.usage(1)
+		payload["note"] = strings.Repeat("x", 10_000)
+		check := func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+			body, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			isUrgent := r.Header.Get("Prefer") == "urgent"
+			hasUsage, hasBulk := bytes.Contains(body, []byte(`"usage"`)), bytes.Contains(body, []byte(`"bulk"`))
+			if hasUsage && (!isUrgent || len(body) > 64<<10) || hasBulk && isUrgent {
+				s.Errorf("%s has %d bytes, usage: %t, bulk: %t, urgent: %t", r.URL, len(body), hasUsage, hasBulk, isUrgent)
+			}
+			node.ServeHTTP(w, r)
+		}
+		var holds, events [][]any
+		for n := range 20 {
+			holds = append(holds, []any{"usage", payload, s.upTo(5000, text("held%d", n))})
+			events = append(events, []any{"usage", payload, s.upTo(5000, text("check%d", n))}, []any{s.name, obj{"bulk": n}})
+		}
+		var settlements []func() outcome
+		for _, wait := range s.together(check, "hold", holds...) {
+			settlements = append(settlements, wait().object().begin("settle"))
+		}
+		for _, wait := range append(s.together(check, "publish", events...), settlements...) {
+			wait().stores()
+		}
+	})
+}

@@ -31,8 +31,9 @@ type Client struct {
 	// awaitsConnections is set if the transport limits the number of connections. A request can
 	// then wait for a connection even if the node is healthy.
 	awaitsConnections bool
-	// Both joiners are nil with WithoutJoining and WithoutRetries.
-	joiner, holdJoiner *joiner
+	// The joiners are nil with WithoutJoining and WithoutRetries. checkJoiner gets settlements and events with limits.
+	joiner, checkJoiner, holdJoiner *joiner
+	holds                           *openHolds
 	// expired is the reason why a call has ended after the timeout.
 	expired error
 	// These pools contain *wire.Decoder, *lines, and *bytes.Buffer for responses, in this order.
@@ -194,10 +195,12 @@ func New(targets []string, options ...Option) (*Client, error) {
 	c.decoders.New = func() any { return new(wire.Decoder) }
 	c.answers.New = func() any { return new(bytes.Buffer) }
 	c.lines.New = func() any { return new(lines) }
+	c.holds = new(openHolds)
 	if s.joins && s.retry {
+		c.joiner = &joiner{client: c, send: c.sendEvents, room: semaphore.NewWeighted(maxPublishBytes)}
 		room := semaphore.NewWeighted(maxPublishBytes)
-		c.joiner = &joiner{client: c, send: c.sendEvents, room: room}
-		c.holdJoiner = &joiner{client: c, send: c.sendHolds, room: room}
+		c.checkJoiner = &joiner{client: c, send: c.sendEvents, room: room, isUrgent: true}
+		c.holdJoiner = &joiner{client: c, send: c.sendHolds, room: room, isUrgent: true}
 	}
 	if len(targets) == 0 {
 		return nil, errors.New("client: no targets")

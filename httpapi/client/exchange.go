@@ -369,6 +369,9 @@ func (x *exchange) request(t *target, r request) (*http.Request, error) {
 	if r.log != "" {
 		req.Header[logHeader] = []string{r.log}
 	}
+	if r.isUrgent {
+		req.Header["Prefer"] = []string{"urgent"}
+	}
 	if r.accept != "" {
 		req.Header["Accept"] = []string{r.accept}
 	}

@@ -29,10 +29,19 @@ func (c *Client) Hold(ctx context.Context, h oncelog.Hold) (oncelog.HoldReceipt,
 	if err := h.Validate(); err != nil {
 		return oncelog.HoldReceipt{}, err
 	}
+	grant, err := c.hold(ctx, &h)
+	if err == nil {
+		c.holds.add(h.Key())
+	}
+	return grant, err
+}
+
+// hold places a valid hold, together with others if the client joins them.
+func (c *Client) hold(ctx context.Context, h *oncelog.Hold) (oncelog.HoldReceipt, error) {
 	ctx, cancel := c.limit(ctx, request{}, time.Now())
 	defer cancel()
 	size := sizeHint(&h.Event) + len(h.Holder)
-	encode := func() ([]byte, error) { return wire.AppendHold(make([]byte, 0, size), &h) }
+	encode := func() ([]byte, error) { return wire.AppendHold(make([]byte, 0, size), h) }
 	if c.holdJoiner != nil {
 		// A hold that has to wait continues alone, so that the others don't wait for it.
 		r := c.holdJoiner.call(ctx, h.Key(), size, encode)
@@ -106,6 +115,7 @@ func (c *Client) Release(ctx context.Context, key oncelog.Key, holder string) er
 	if err := oncelog.CheckRelease(key, holder); err != nil {
 		return err
 	}
+	c.holds.remove(key)
 	parameters := url.Values{"topic": {key.Topic}, "event_id": {key.EventID}, "holder": {holder}}
 	return c.do(ctx, request{method: http.MethodDelete, path: withParameters(holdsPath, parameters)}, ignore)
 }

@@ -21,15 +21,19 @@ const (
 	// maxJoinedEvents and maxJoinedBytes limit what is sent together. A larger event is sent alone.
 	maxJoinedEvents = 1000
 	maxJoinedBytes  = 1 << 20
-	// maxPublishBytes limits the events of all calls.
+	// maxUrgentBytes replaces maxJoinedBytes for urgent calls, because nodes treat larger requests as bulk. To make
+	// up for that, a full batch only waits while maxUrgentTurns are in progress.
+	maxUrgentBytes = 64 << 10
+	maxUrgentTurns = 8
+	// maxPublishBytes limits the events of all urgent calls, and those of all others.
 	maxPublishBytes = 64 << 20
 	// maxTurn is how long a request may keep the next one waiting.
 	maxTurn = time.Second
 )
 
 // joiner sends the events of concurrent calls together. It has no timer that waits for more events:
-// while one request is in progress, it collects the events for the next one. A second joiner does the
-// same for holds.
+// while one request is in progress, it collects the events for the next one. Holds have their own joiner, and so
+// do the events that must not wait behind bulk.
 //
 // A request that fails, or gets no response within maxTurn, no longer keeps the others waiting,
 // because its node may be silent.
@@ -39,13 +43,15 @@ type joiner struct {
 	send func(context.Context, exchangeFunc, []*call) ([]result, error)
 	// room is how much of maxPublishBytes is free.
 	room *semaphore.Weighted
+	// isUrgent is set for holds, settlements and events with limits.
+	isUrgent bool
 
 	// mu guards the fields below, and the batches and calls.
 	mu sync.Mutex
 	// waiting has the batches that haven't been sent. New calls join the last one.
 	waiting []*batch
-	// turn is the batch that the waiting ones wait for, or nil.
-	turn *batch
+	// turns has the batches that the others wait for. Only an urgent joiner has several.
+	turns []*batch
 	// last is how many calls the last batch had.
 	last int
 }
@@ -117,13 +123,12 @@ func (j *joiner) call(ctx context.Context, key oncelog.Key, size int, encode fun
 	}
 }
 
-// add puts a call into the last waiting batch, or into a new one if that is full. If no batch has
-// the turn, the first one gets it.
+// add puts a call into the last waiting batch, or into a new one if that is full.
 func (j *joiner) add(c *call, deadline time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	last := len(j.waiting) - 1
-	if last < 0 || !j.waiting[last].hasRoom(c) {
+	if last < 0 || !j.hasRoom(j.waiting[last], c) {
 		j.waiting = append(j.waiting, &batch{bytes: len("["), most: maxJoinedEvents})
 		last++
 	}
@@ -135,21 +140,30 @@ func (j *joiner) add(c *call, deadline time.Time) {
 	if deadline.After(b.deadline) {
 		b.deadline = deadline
 	}
-	if j.turn == nil {
-		j.next()
+	j.next()
+}
+
+func (j *joiner) hasRoom(b *batch, c *call) bool {
+	most := maxJoinedBytes
+	if j.isUrgent {
+		most = maxUrgentBytes
 	}
+	return len(b.calls) < maxJoinedEvents && b.bytes+len(c.text)+len("]") <= most
 }
 
-func (b *batch) hasRoom(c *call) bool {
-	return len(b.calls) < maxJoinedEvents && b.bytes+len(c.text)+len("]") <= maxJoinedBytes
-}
-
-// next gives the turn to the first waiting batch. The caller must hold mu.
+// next gives a turn to each waiting batch that may start. The caller must hold mu.
 func (j *joiner) next() {
-	j.turn = nil
-	if len(j.waiting) > 0 {
-		j.turn = j.waiting[0]
-		go j.deliver(j.turn)
+	for i, b := range j.waiting {
+		if slices.Contains(j.turns, b) { // it's still gathering
+			continue
+		}
+		isFull := i < len(j.waiting)-1
+		mayOverlap := j.isUrgent && isFull && len(j.turns) < maxUrgentTurns
+		if len(j.turns) > 0 && !mayOverlap {
+			return
+		}
+		j.turns = append(j.turns, b)
+		go j.deliver(b)
 	}
 }
 
@@ -157,10 +171,11 @@ func (j *joiner) next() {
 func (j *joiner) pass(b *batch) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.turn == b {
-		j.next()
-	}
+	j.turns = slices.DeleteFunc(j.turns, b.is)
+	j.next()
 }
+
+func (b *batch) is(other *batch) bool { return b == other }
 
 // leave ends a call whose context has ended, and returns its error. It returns nil if the result of
 // the call is available or about to arrive. The other calls of its batch continue.
@@ -203,6 +218,7 @@ func (j *joiner) deliver(b *batch) {
 	retries := j.client.newBackoff()
 	attempt := func(ctx context.Context, r request, read func([]byte) error) error {
 		r.detour = &retries.detour
+		r.isUrgent = j.isUrgent
 		return j.client.attempt(ctx, r, read)
 	}
 	for calls := j.take(b); len(calls) > 0; calls = j.take(b) {
@@ -241,7 +257,7 @@ func (j *joiner) gather(b *batch) {
 func (j *joiner) begin(b *batch) (context.Context, context.CancelFunc) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.waiting = slices.Delete(j.waiting, 0, 1)
+	j.waiting = slices.DeleteFunc(j.waiting, b.is)
 	j.last = len(b.calls)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	b.cancel = cancel

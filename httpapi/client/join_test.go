@@ -431,3 +431,31 @@ func TestCallersGetTheirOwnReceipts(t *testing.T) {
 		require.Less(t, len(l.requests), workers*each/4)
 	})
 }
+
+func TestChecksStaySmallAndOvertakeTheClientsOwnBulk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		open := make(gate)
+		l := &memoryLog{before: func(r *http.Request, events []oncelog.Event) error {
+			isUrgent := r.Header.Get("Prefer") == "urgent"
+			isMisplaced := func(e oncelog.Event) bool { return isUrgent == (e.Limits == nil) }
+			if slices.ContainsFunc(events, isMisplaced) || isUrgent && r.ContentLength > 64<<10 {
+				t.Errorf("%d events with %d bytes, urgent: %t", len(events), r.ContentLength, isUrgent)
+			}
+			return open.pass(r, events)
+		}}
+		c := l.client(t, []string{"x"})
+		bulk := publish(t.Context(), c, 1500, nil)
+		synctest.Wait()
+		checks := publish(t.Context(), c, 1000, func(_ int, e *oncelog.Event) {
+			e.Limits = oncelog.Limits{"calls": "1"}
+			e.Payload = []byte(`{"x":"` + strings.Repeat("x", 1000) + `"}`)
+		})
+		synctest.Wait()
+		inProgress := len(l.requests)
+		close(open)
+		require.Equal(t, 1500, bulk.wait(t, l))
+		require.Equal(t, 1000, checks.wait(t, l))
+		require.Equal(t, 1+8, inProgress, "full requests of checks don't wait for each other, up to a limit")
+	})
+}

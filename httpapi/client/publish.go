@@ -19,6 +19,9 @@ import (
 // that. Each caller gets the receipt or the error of its own event. If the events of all callers
 // exceed 64 MiB, further callers wait.
 //
+// Events with limits, and the settlements of this client's holds, overtake bulk loads. They have their own
+// requests of up to 64 KiB, and share another 64 MiB with holds.
+//
 // If one of the event's [oncelog.Limits] refuses it, Publish returns an [oncelog.ErrOverLimit] along with
 // the receipt. While a meter of its limits isn't ready, the client retries.
 //
@@ -29,7 +32,14 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 	if err := e.Validate(); err != nil {
 		return oncelog.Receipt{}, err
 	}
-	receipt, err := c.publish(ctx, &e)
+	j, settles := c.joiner, c.holds.remove(e.Key())
+	if settles || len(e.Limits) > 0 {
+		j = c.checkJoiner
+	}
+	receipt, err := c.publish(ctx, j, &e)
+	if err != nil && settles {
+		c.holds.add(e.Key()) // for the caller's retry
+	}
 	if err != nil {
 		return receipt, err
 	}
@@ -39,16 +49,16 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 	return receipt, nil
 }
 
-// publish publishes a valid event, together with others if the client joins them.
-func (c *Client) publish(ctx context.Context, e *oncelog.Event) (oncelog.Receipt, error) {
+// publish publishes a valid event, together with others unless j is nil.
+func (c *Client) publish(ctx context.Context, j *joiner, e *oncelog.Event) (oncelog.Receipt, error) {
 	size := sizeHint(e)
 	encode := func() ([]byte, error) { return wire.AppendEvent(make([]byte, 0, size), e) }
-	if c.joiner != nil {
+	if j != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = c.limit(ctx, request{}, time.Now())
 		defer cancel()
 		// An event whose meter isn't ready continues alone, so that the others don't wait for it.
-		if r := c.joiner.call(ctx, e.Key(), size, encode); !awaitsMeter(r.err) || ctx.Err() != nil {
+		if r := j.call(ctx, e.Key(), size, encode); !awaitsMeter(r.err) || ctx.Err() != nil {
 			return r.receipt, r.err
 		}
 	}

@@ -44,6 +44,8 @@ type request struct {
 	reviewed bool
 	// events is the number of events that the request publishes, or of holds that it places.
 	events int
+	// isUrgent asks the node to let the events overtake bulk loads.
+	isUrgent bool
 	// isOutcome, if set, receives each problem, and reports whether it's the outcome of a single event or
 	// hold. Such a problem counts like a receipt, even after an attempt whose outcome is unknown.
 	isOutcome func(*wire.Problem) bool

@@ -9,7 +9,7 @@ import (
 const (
 	// smallBytes is the size below which a piece costs less than the call that carries it.
 	smallBytes = 8 << 10
-	// checkBytes replaces it for events with limits and for holds, because clients join those of many callers.
+	// checkBytes replaces it for checks, because clients join those of many callers. They rely on this size.
 	checkBytes = 64 << 10
 )
 
@@ -19,9 +19,13 @@ type class int64
 const (
 	classLarge class = iota
 	classSmall
-	// classCheck is small, and has limits or holds. A user's own request is usually waiting for it.
+	// classCheck is small, and has limits or holds, or is marked as urgent. A user's own request is usually waiting for it.
 	classCheck
 )
+
+// MarkUrgent gives a request the class that it would have with limits. Settlements need that, because they look like
+// other events, and a follower may not know their holds yet.
+func MarkUrgent(pieces []*Piece) { pieces[0].isUrgent = true }
 
 // classOf returns the class of a request's events.
 func classOf(pieces []*Piece) class {
@@ -29,7 +33,7 @@ func classOf(pieces []*Piece) class {
 	switch {
 	case len(pieces) > 1:
 		return classLarge
-	case (len(first.limits) > 0 || first.isHolds()) && len(first.records) < checkBytes:
+	case (len(first.limits) > 0 || first.isHolds() || first.isUrgent) && len(first.records) < checkBytes:
 		return classCheck
 	case len(first.records) < smallBytes:
 		return classSmall

@@ -39,8 +39,8 @@
 //     entries can then be in flight, including small ones. Package consensus measures the distance.
 //
 // These rules keep small requests from waiting behind bulk:
-//   - A request is small if it's one piece below 8 KiB, or below 64 KiB with limits or holds. A small request
-//     with limits or holds is a check. A node marks its commands with their class (class.go).
+//   - A request is a check if it's one piece below 64 KiB with limits, holds or [MarkUrgent]. Checks are small, and so
+//     are other requests below 8 KiB. A node marks its commands with their class (class.go).
 //   - In a Proposer, small and large requests have separate queues, each with its own batches in flight and
 //     its own estimate of the wait. Small requests have a reserve of memory. Beyond that, they must leave room
 //     for the retry of a large request that didn't fit (admission.go).

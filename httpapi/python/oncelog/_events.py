@@ -79,9 +79,10 @@ def encode(value: object) -> bytes:
         raise Invalid(f"can't be sent as JSON: {error}") from None
 
 
-async def publish(nodes: Nodes, event: dict[str, Any], body: bytes = b"") -> Receipt:
+async def publish(nodes: Nodes, event: dict[str, Any], body: bytes = b"", *, settles: bool = False) -> Receipt:
+    call = Call(nodes, "POST", "/publish", body or encode(event), urgent=settles or bool(event.get("limits")))
     try:
-        receipt = _receipt(await Call(nodes, "POST", "/publish", body or encode(event)).join(), event)
+        receipt = _receipt(await call.join(), event)
     except Unavailable as error:
         sent = copy(event)
         error.event, error.events = sent, [sent]

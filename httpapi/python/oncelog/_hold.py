@@ -94,7 +94,7 @@ class AsyncHold:
             await self._release()
 
     def _request(self, event: dict[str, Any]) -> Call:
-        return Call(self._nodes, "POST", "/holds", encode({**event, **self._terms}))
+        return Call(self._nodes, "POST", "/holds", encode({**event, **self._terms}), urgent=True)
 
     def _read_grant(self, grant: dict[str, Any]) -> None:
         self.totals, self.left = decimals(grant.get("totals")), decimals(grant.get("left"))
@@ -103,7 +103,7 @@ class AsyncHold:
 
     async def _settle(self, event: dict[str, Any], body: bytes) -> Receipt:
         try:
-            return await publish(self._nodes, event, body)
+            return await publish(self._nodes, event, body, settles=True)
         except (Invalid, Unauthorized):
             self._settlements -= 1
             raise

@@ -98,11 +98,11 @@ class Request:
 
     def __init__(
         self, nodes: Nodes, method: str, path: str, body: bytes = b"", *,
-        lines: bool = False, wait: float = 0, exclusive: bool = False, shared: bool = False,
+        lines: bool = False, wait: float = 0, exclusive: bool = False, shared: bool = False, urgent: bool = False,
     ) -> None:
         self._nodes, self._method, self._path, self._body = nodes, method, path, body
         self._type = _LINES if lines else "application/json"
-        self._wait, self._exclusive, self._shared = wait, exclusive, shared
+        self._wait, self._exclusive, self._shared, self._urgent = wait, exclusive, shared, urgent
         # Behind a single URL may be a load balancer, where another node would report that it's ready.
         self._checks = len(nodes.all) > 1 and _SCAN.match(path) is not None
         self._untried: list[Node] = []
@@ -165,6 +165,8 @@ class Request:
             self._plan_detour()
         node = self._untried.pop(0)
         headers = {"Content-Type": self._type, "User-Agent": f"oncelog-python/{__version__}"}
+        if self._urgent:
+            headers["Prefer"] = "urgent"
         if node.gets_token and self._nodes.token.text:
             headers["Authorization"] = f"Bearer {self._nodes.token.text}"
         # Each address of a name gets the whole time to connect, so a silent one must leave time for the next.

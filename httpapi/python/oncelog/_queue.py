@@ -25,14 +25,19 @@ BATCH_EVENTS = 1000
 BATCH_BYTES = 1 << 20  # the default limit of nginx
 _MOST_REQUESTS = 16
 _MOST_BATCHES = 2  # With one, a signal handler's call would wait for the call that it has interrupted.
+_URGENT_BYTES = 64 << 10  # Nodes treat larger requests as bulk.
+_MOST_FULL_BATCHES = 8  # of urgent calls, to make up for their size
 _ALONE = object()  # the outcome of a call that must be sent again, in a request of its own
 
 
 class Call:
-    """What one caller waits for."""
+    """What one caller waits for. Holds, settlements and events with limits are `urgent`: they overtake bulk."""
 
-    def __init__(self, nodes: Nodes, method: str, path: str, body: bytes = b"", *, lines: bool = False) -> None:
+    def __init__(
+        self, nodes: Nodes, method: str, path: str, body: bytes = b"", *, lines: bool = False, urgent: bool = False,
+    ) -> None:
         self._nodes, self.method, self.path, self.body, self.lines = nodes, method, path, body, lines
+        self.urgent = urgent
         self.deadline = monotonic() + nodes.timeout
         self.wanted = self.queued = False
         self.requests: list[Request] = []  # that have carried it
@@ -59,8 +64,8 @@ class Call:
 
     async def _wait(self, joins: bool) -> object:
         runtime = self._nodes.runtime
-        queues, name = runtime.local(), self.path if joins else self.method
-        queue: _Queue = queues.get(name) or queues.setdefault(name, _Queue(self._nodes, joins))
+        queues, name = runtime.local(), f"{self.path if joins else self.method} {self.urgent}"
+        queue: _Queue = queues.get(name) or queues.setdefault(name, _Queue(self._nodes, joins, self.urgent))
         self.outcome, self.wanted = runtime.future(), True
         try:
             queue.add(self)
@@ -82,8 +87,8 @@ class _Batch:
 
 
 class _Queue:
-    def __init__(self, nodes: Nodes, joins: bool) -> None:
-        self._nodes, self._joins = nodes, joins
+    def __init__(self, nodes: Nodes, joins: bool, urgent: bool) -> None:
+        self._nodes, self._joins, self._urgent = nodes, joins, urgent
         self._responded = 0.0
         self._slots = _MOST_BATCHES if joins else _MOST_REQUESTS
         self._lock = threading.RLock()  # guards the next two. Invariant: while calls wait, no slot is free.
@@ -98,7 +103,7 @@ class _Queue:
         self._start(new=call)
 
     def _start(self, new: Call | None = None, ended: _Batch | None = None) -> None:
-        """If a slot is free, start a batch: for a new call, or for the waiting calls after a batch has ended."""
+        """If a slot is free, start a batch: for a new call, or else for the waiting calls."""
         batch = _Batch()
         try:
             with self._lock:
@@ -106,12 +111,13 @@ class _Queue:
                     self._admit(new, batch)
                 if ended:
                     self._running.discard(ended)
+                if not batch.calls:
                     self._fill(batch)
                 if batch.calls:
                     self._running.add(batch)
             if batch.calls:
                 work = self._deliver(list(batch.calls), batch.outcomes)
-                self._nodes.runtime.start(work, lambda: self._finish(batch), here=new is not None)
+                self._nodes.runtime.start(work, lambda: self._finish(batch), here=new in batch.calls)
         except BaseException:
             # A signal handler can raise an exception between any two steps, even those of _finish.
             self._finish(batch)
@@ -124,13 +130,19 @@ class _Queue:
         call.queued = True
         self._waiting.append(call)
 
+    def _may_overlap(self) -> bool:
+        """Report whether urgent calls fill a batch that gets an extra slot. The first call's size stands for all."""
+        if not self._urgent or not self._waiting or len(self._running) >= _MOST_FULL_BATCHES:
+            return False
+        return len(self._waiting) * len(self._waiting[0].body) >= _URGENT_BYTES
+
     def _fill(self, batch: _Batch) -> None:
-        if len(self._running) >= self._slots:
+        if len(self._running) >= self._slots and not self._may_overlap():
             return
         most, size = BATCH_EVENTS if self._joins else 1, len("[")
         while self._waiting and len(batch.calls) < most:
             size += len(self._waiting[0].body) + len(",")
-            if batch.calls and size > BATCH_BYTES:
+            if batch.calls and size > (_URGENT_BYTES if self._urgent else BATCH_BYTES):
                 break
             call = self._waiting.popleft()
             call.deadline, call.queued = self.deadline(call), False
@@ -165,7 +177,8 @@ class _Queue:
         path, body = first.path, first.body
         if len(calls) > 1:
             path, body = path + "/batch", b"[" + b",".join(call.body for call in calls) + b"]"
-        request = Request(self._nodes, first.method, path, body, lines=first.lines, shared=self._joins)
+        request = Request(
+            self._nodes, first.method, path, body, lines=first.lines, shared=self._joins, urgent=self._urgent)
         for call in calls:
             call.requests.append(request)
 

@@ -71,7 +71,7 @@ export class Hold {
     }
     #request(event, signal) {
         const body = stringify({ ...event, ...this.#terms });
-        return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
+        return new Call(this.#cluster, { method: "POST", path: "/holds", body, urgent: true }, signal);
     }
     #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }) {
         this.totals = totals;

@@ -21,10 +21,11 @@ export function complete(event, source) {
     return whole;
 }
 /** @internal */
-export async function publish(cluster, event, signal) {
+export async function publish(cluster, event, signal, { settles = false } = {}) {
+    const urgent = settles || Object.keys(event.limits ?? {}).length > 0;
     let receipt;
     try {
-        const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) }, signal);
+        const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event), urgent }, signal);
         receipt = receiptOf(await call.join(), event);
     }
     catch (error) {

@@ -6,6 +6,8 @@ export const BATCH_EVENTS = 1000;
 export const BATCH_BYTES = 2 ** 20; // the default limit of nginx
 const MOST_REQUESTS = 16;
 const MOST_BATCHES = 2;
+const URGENT_BYTES = 2 ** 16; // Nodes treat larger requests as bulk.
+const MOST_FULL_BATCHES = 8; // of urgent calls, to make up for their size
 const ALONE = Symbol(); // the outcome of a call that must be sent again, in a request of its own
 /** @internal What one caller waits for. */
 export class Call {
@@ -93,19 +95,23 @@ function queueOf(cluster, request, joins) {
     if (!byCluster.has(cluster))
         byCluster.set(cluster, {});
     const queues = byCluster.get(cluster);
-    const name = joins ? request.path : request.method;
-    queues[name] ??= new Queue(cluster, joins);
+    const { urgent = false } = request;
+    const name = `${joins ? request.path : request.method} ${urgent}`;
+    queues[name] ??= new Queue(cluster, joins, urgent);
     return queues[name];
 }
 class Queue {
     cluster;
     joins;
+    urgent;
     #waiting = new Set(); // in their order
+    #waitingBytes = 0;
     #running = 0;
     #responded = 0;
-    constructor(cluster, joins) {
+    constructor(cluster, joins, urgent) {
         this.cluster = cluster;
         this.joins = joins;
+        this.urgent = urgent;
     }
     deadline(call) {
         // While the calls ahead get responses, the wait is this client's own delay, and not an outage.
@@ -114,24 +120,32 @@ class Queue {
     add(call) {
         call.queued = true;
         this.#waiting.add(call);
-        if (this.#running < (this.joins ? MOST_BATCHES : MOST_REQUESTS))
+        this.#waitingBytes += call.bytes;
+        if (this.#running < this.#slots())
             void this.#serve();
+    }
+    #slots() {
+        if (!this.joins)
+            return MOST_REQUESTS;
+        return this.urgent && this.#waitingBytes >= URGENT_BYTES ? MOST_FULL_BATCHES : MOST_BATCHES;
     }
     async #serve() {
         this.#running++;
         await null; // The calls of a Promise.all join the first batch, and their time doesn't count as a node's silence.
-        while (this.#waiting.size > 0)
+        while (this.#waiting.size > 0 && this.#running <= this.#slots())
             await this.#deliver(this.#take());
         this.#running--;
     }
     #take() {
         const calls = [];
+        const most = this.urgent ? URGENT_BYTES : BATCH_BYTES;
         let bytes = "[".length;
         for (const call of this.#waiting) {
             bytes += call.bytes + ",".length;
-            if (calls.length > 0 && (!this.joins || calls.length === BATCH_EVENTS || bytes > BATCH_BYTES))
+            if (calls.length > 0 && (!this.joins || calls.length === BATCH_EVENTS || bytes > most))
                 break;
             this.#waiting.delete(call);
+            this.#waitingBytes -= call.bytes;
             call.deadline = this.deadline(call);
             call.queued = false;
             if (call.wanted)

@@ -5,7 +5,7 @@ import { publish } from "./publish.js";
 const unfinished = new Set();
 /** @internal */
 export async function settle(cluster, event) {
-    const settlement = { cluster, event, receipt: publish(cluster, event) };
+    const settlement = { cluster, event, receipt: publish(cluster, event, undefined, { settles: true }) };
     if (unfinished.size === 0)
         process.on("exit", logUnfinished);
     unfinished.add(settlement);

@@ -76,7 +76,7 @@ export class Hold {
 
   #request(event: SentEvent, signal?: Signal): Call {
     const body = stringify({ ...event, ...this.#terms });
-    return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
+    return new Call(this.#cluster, { method: "POST", path: "/holds", body, urgent: true }, signal);
   }
 
   #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }): void {

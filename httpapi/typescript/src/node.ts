@@ -26,6 +26,8 @@ export interface Request {
   background?: boolean;
   /** Whether other calls wait for it. It then throws Postponed instead of retrying for a reason of its own. */
   shared?: boolean;
+  /** Whether it has holds, settlements or events with limits, which overtake bulk. */
+  urgent?: boolean;
 }
 
 /** @internal */
@@ -65,12 +67,13 @@ export class Node {
 
   /** Starts a request, and returns a function that aborts it. `end` may get more errors after its first call. */
   send(
-    { method, path, body, lines, background }: Request, token: string, end: (outcome: Response | Error) => void,
+    { method, path, body, lines, background, urgent }: Request, token: string, end: (outcome: Response | Error) => void,
   ): () => void {
     this.#closeOldSockets();
     const headers = {
       "Content-Type": lines ? LINES : "application/json",
       "User-Agent": `oncelog-typescript/${version}`,
+      ...(urgent && { Prefer: "urgent" }),
       ...(token && this.getsToken && { Authorization: `Bearer ${token}` }),
     };
     const request = http.request({ ...this.#address, method, path: this.#prefix + path, headers }, (response) => {

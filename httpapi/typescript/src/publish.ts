@@ -24,10 +24,13 @@ export function complete(event: NewEvent, source: string): SentEvent {
 }
 
 /** @internal */
-export async function publish(cluster: Cluster, event: SentEvent, signal?: Signal): Promise<Receipt> {
+export async function publish(
+  cluster: Cluster, event: SentEvent, signal?: Signal, { settles = false } = {},
+): Promise<Receipt> {
+  const urgent = settles || Object.keys(event.limits ?? {}).length > 0;
   let receipt;
   try {
-    const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) }, signal);
+    const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event), urgent }, signal);
     receipt = receiptOf(await call.join(), event);
   } catch (error) {
     throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;

@@ -9,7 +9,7 @@ const unfinished = new Set<{ cluster: Cluster; event: SentEvent; receipt: Promis
 
 /** @internal */
 export async function settle(cluster: Cluster, event: SentEvent): Promise<Receipt> {
-  const settlement = { cluster, event, receipt: publish(cluster, event) };
+  const settlement = { cluster, event, receipt: publish(cluster, event, undefined, { settles: true }) };
   if (unfinished.size === 0) process.on("exit", logUnfinished);
   unfinished.add(settlement);
   try {

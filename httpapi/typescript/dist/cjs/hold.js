@@ -74,7 +74,7 @@ class Hold {
     }
     #request(event, signal) {
         const body = (0, json_js_1.stringify)({ ...event, ...this.#terms });
-        return new queue_js_1.Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
+        return new queue_js_1.Call(this.#cluster, { method: "POST", path: "/holds", body, urgent: true }, signal);
     }
     #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }) {
         this.totals = totals;

@@ -25,10 +25,11 @@ function complete(event, source) {
 }
 exports.complete = complete;
 /** @internal */
-async function publish(cluster, event, signal) {
+async function publish(cluster, event, signal, { settles = false } = {}) {
+    const urgent = settles || Object.keys(event.limits ?? {}).length > 0;
     let receipt;
     try {
-        const call = new queue_js_1.Call(cluster, { method: "POST", path: "/publish", body: (0, json_js_1.stringify)(event) }, signal);
+        const call = new queue_js_1.Call(cluster, { method: "POST", path: "/publish", body: (0, json_js_1.stringify)(event), urgent }, signal);
         receipt = receiptOf(await call.join(), event);
     }
     catch (error) {

@@ -8,7 +8,7 @@ const publish_js_1 = require("./publish.js");
 const unfinished = new Set();
 /** @internal */
 async function settle(cluster, event) {
-    const settlement = { cluster, event, receipt: (0, publish_js_1.publish)(cluster, event) };
+    const settlement = { cluster, event, receipt: (0, publish_js_1.publish)(cluster, event, undefined, { settles: true }) };
     if (unfinished.size === 0)
         process.on("exit", logUnfinished);
     unfinished.add(settlement);

@@ -8,7 +8,6 @@ It needs FastAPI, uvicorn and the package oncelog:
     curl localhost:8000/usage -H 'Customer: acme'
 """
 import asyncio
-import json
 import logging
 import math
 import time
@@ -133,7 +132,7 @@ async def answer(
             try:
                 await hold.settle({"tokens": tokens})
             except oncelog.Unavailable as error:
-                logging.error("send this event again: %s", json.dumps(error.event))
+                logging.error("send this event again: %s", oncelog.dumps(error.event))
 
     return StreamingResponse(stream(), media_type="text/plain", headers=rate_limit_headers(hold))
 

@@ -39,6 +39,17 @@ test("a signal only ends its own call, and its hold is released", { timeout: 120
   while ((await row()).held.tokens !== "2");
 });
 
+test("a saved event is resent unchanged", async () => {
+  const { parse, stringify } = await import("../../../httpapi/typescript/dist/index.js");
+  const down = createServer((_, response) => response.writeHead(503).end());
+  await once(down.listen(0, "127.0.0.1").unref(), "listening");
+  const client = new Client({ targets: `127.0.0.1:${down.address().port}`, timeout: 0.01 });
+  const { event } = await client.publish(randomUUID(), { nanos: 2n ** 63n + 1n, at: timestamp }).catch((error) => error);
+  await log.publishBatch([event]);
+  const [{ status, conflict }] = await log.publishBatch([parse(stringify(event))]);
+  assert.deepEqual([status, conflict], ["duplicate", false]);
+});
+
 test("a worker that drops a topic warns", async (t) => {
   const [name, signal] = [randomUUID(), AbortSignal.abort()];
   const warn = t.mock.method(console, "warn", () => {});

@@ -4,6 +4,7 @@ import time
 import unittest
 import uuid
 from contextlib import AsyncExitStack
+from decimal import Decimal
 from unittest import mock
 
 import httpx
@@ -37,6 +38,25 @@ class PerMinute(unittest.IsolatedAsyncioTestCase):
     async def use_up_the_requests(self):
         for _ in range(3):
             await self.ask(2)
+
+    async def test_a_logged_settlement_is_resent_unchanged(self):
+        await self.top_up(100)
+        settle, join = oncelog.AsyncHold.settle, oncelog._queue.Call.join
+
+        async def lose_the_response(call):
+            await join(call)
+            raise oncelog.Unavailable("no response")
+
+        async def settle_with_a_cost(hold, changes):
+            with mock.patch("oncelog._queue.Call.join", lose_the_response):
+                await settle(hold, {**changes, "cost": Decimal("0.12345678901234567890"), "seconds": 1e-7})
+
+        with mock.patch("oncelog.AsyncHold.settle", settle_with_a_cost), self.assertLogs(level="ERROR") as logged:
+            await self.ask(2)
+        saved = logged.output[0].partition("again: ")[2]
+        self.assertEqual(oncelog.dumps(oncelog.loads(saved)), saved)
+        receipt, = await usage.log.publish_batch([oncelog.loads(saved)])
+        self.assertEqual((receipt.status, receipt.conflict), ("duplicate", False))
 
     async def test_a_retry_succeeds_after_retry_after_and_no_sooner(self):
         await self.top_up(100)

@@ -17,6 +17,7 @@ from ._errors import (
 )
 from ._events import Event, Receipt
 from ._hold import AsyncHold
+from ._json import dumps, loads_exactly as loads
 from ._queries import Totals
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
@@ -56,6 +57,8 @@ __all__ = [
     "Unauthorized",
     "Unavailable",
     "__version__",
+    "dumps",
+    "loads",
     "testing",
 ]
 

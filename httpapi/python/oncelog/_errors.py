@@ -90,7 +90,8 @@ class Unavailable(Error):
     """No node has responded in time, so the call may or may not have had its effect.
 
     `event` is what publish or settle has sent, and `events` also covers publish_batch. It's safe to
-    save them, and to send them again with publish_batch. A hold has none: its estimate is no bill.
+    save them with oncelog.dumps, read them with oncelog.loads, and send them again with publish_batch.
+    A hold has none: its estimate is no bill.
     """
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:

@@ -38,7 +38,7 @@ def plain(value: Any) -> Any:
 
 
 def dumps(value: object) -> str:
-    """Return compact JSON. Raise TypeError or ValueError for what JSON can't express, such as NaN."""
+    """Return JSON as the client sends it. Raise TypeError or ValueError for what JSON can't express, such as NaN."""
     try:
         return _encode(value)
     except TypeError:
@@ -65,6 +65,14 @@ def loads(text: bytes) -> Any:
     except ValueError:
         # int() refuses more than 4,300 digits, and one such payload must not stop a reader.
         return json.loads(text, parse_int=lambda digits: int(Decimal(digits)))
+
+
+def loads_exactly(text: str | bytes) -> Any:
+    """Read what dumps has written. A number that a float would change becomes a Decimal."""
+    def number(digits: str) -> float | Decimal:
+        return float(digits) if repr(float(digits)) == digits else Decimal(digits)
+
+    return json.loads(text, parse_float=number)
 
 
 def decimals(texts: Mapping[str, str] | None) -> dict[str, Decimal]:

@@ -1,4 +1,5 @@
 export { Client } from "./client.js";
 export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
+export { parse, stringify } from "./json.js";
 export * from "./types.js";
 export { version } from "./version.js";

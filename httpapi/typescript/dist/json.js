@@ -6,6 +6,7 @@ const MARK = randomUUID();
 const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const isOpaque = (item) => item instanceof Map || item instanceof Set || item instanceof Promise;
+/** Returns JSON as the client sends it. Unlike JSON.stringify, it accepts a bigint. */
 export function stringify(value) {
     let marked = false;
     try {
@@ -27,6 +28,7 @@ export function stringify(value) {
         throw new Invalid(`can't be sent as JSON: ${error.message}`);
     }
 }
+/** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 export function parse(text) {
     if (!/[:,[]-?\d{16}/.test(text))
         return JSON.parse(text);

@@ -4,5 +4,6 @@ export {
   Unavailable,
 } from "./errors.js";
 export type { Hold } from "./hold.js";
+export { parse, stringify } from "./json.js";
 export * from "./types.js";
 export { version } from "./version.js";

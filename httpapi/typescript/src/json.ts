@@ -9,6 +9,7 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 const isOpaque = (item: unknown) => item instanceof Map || item instanceof Set || item instanceof Promise;
 
+/** Returns JSON as the client sends it. Unlike JSON.stringify, it accepts a bigint. */
 export function stringify(value: unknown): string {
   let marked = false;
   try {
@@ -28,6 +29,7 @@ export function stringify(value: unknown): string {
   }
 }
 
+/** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 export function parse(text: string): any {
   if (!/[:,[]-?\d{16}/.test(text)) return JSON.parse(text);
   const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));

@@ -9,6 +9,7 @@ const MARK = (0, node_crypto_1.randomUUID)();
 const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const isOpaque = (item) => item instanceof Map || item instanceof Set || item instanceof Promise;
+/** Returns JSON as the client sends it. Unlike JSON.stringify, it accepts a bigint. */
 function stringify(value) {
     let marked = false;
     try {
@@ -31,6 +32,7 @@ function stringify(value) {
     }
 }
 exports.stringify = stringify;
+/** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 function parse(text) {
     if (!/[:,[]-?\d{16}/.test(text))
         return JSON.parse(text);

@@ -161,6 +161,20 @@ func (s *scene) consumer() oncelog.Consumer {
 	return state
 }
 
+func TestAWorkerThatCreatesNothingWaitsForItsConsumer(t *testing.T) {
+	each(t, func(s *scene) {
+		s.worker(s.log, with{"create": false}).call("end").fails("Invalid", "takes no settings")
+		s.fill(obj{"n": 0})
+		w := s.driver.call("worker", s.log.id, s.name, with{"create": false}).object()
+		defer w.call("stop")
+		s.await("a second look", func() bool { return len(s.front.attempts("GET /consumers/"+s.name)) > 1 })
+		_, err := s.nodes.log.Consumer(s.Context(), s.name, oncelog.ConsumerSettings{Topics: []string{s.name}})
+		require.NoError(s, err)
+		w.handle(0, "")
+		require.Empty(s, s.front.attempts("PUT"))
+	})
+}
+
 // A failed event is retried, only delays events with the same key, and at last becomes a dead letter.
 func TestAWorkerRetriesFailedEvents(t *testing.T) {
 	each(t, func(s *scene) {

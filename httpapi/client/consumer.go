@@ -2,13 +2,17 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -34,7 +38,7 @@ type Delivery = oncelog.Delivery
 // can't change: the error is then an [oncelog.ErrFixed].
 //
 // If the consumer may now skip events that it used to get, the call logs a warning like a worker,
-// or passes it to [OnWarning]. To keep the consumer as it is, pass empty settings.
+// or passes it to [OnWarning]. To create and change nothing, use [Client.AwaitConsumer].
 func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (*Consumer, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
@@ -49,6 +53,30 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 		return nil, err
 	}
 	return &Consumer{Consumer: state, client: c}, nil
+}
+
+// AwaitConsumer returns a consumer without creating or changing it. It waits until the consumer exists or ctx ends,
+// even during an outage. Once a minute, it reports the wait to warn, which also becomes [Consumer.Warn]. If warn
+// is nil, it logs the wait like a worker.
+func (c *Client) AwaitConsumer(ctx context.Context, name string, warn func(error)) (*Consumer, error) {
+	w := &worker{Consumer: &Consumer{Consumer: oncelog.Consumer{Name: name}, Warn: warn, client: c}}
+	r := request{method: http.MethodGet, endless: true, lasting: true, warn: w.warnOfRetries}
+	var misses loglimit.Limiter
+	for {
+		state, err := askConsumer(ctx, c, name, r, wire.DecodeConsumer)
+		if err == nil {
+			return &Consumer{Consumer: state, Warn: warn, client: c}, nil
+		}
+		if !errors.Is(err, oncelog.ErrNotFound) {
+			return nil, err
+		}
+		if _, ok := misses.Allow(time.Minute); ok {
+			w.warn(fmt.Errorf(`waiting for the consumer %s: check its name, or run "oncelog apply"`, name))
+		}
+		if !sleep.For(ctx, claimPause) {
+			return nil, fmt.Errorf("%w: %w", ended(ctx), err)
+		}
+	}
 }
 
 // Consumers returns all consumers, sorted by name, without their claims.

@@ -49,6 +49,11 @@ class Blocking(Customer, unittest.TestCase):
             log.consume(self.name, print, stop=stop, topics=["order"])
         self.assertRegex(logged.output[0], f"the topic refund.*consumers seek {self.name} ")
 
+    def test_a_worker_names_the_consumer_that_it_waits_for(self):
+        with self.assertLogs("oncelog", "WARNING") as logged:
+            log.consume(self.name, print, stop=mock.Mock(is_set=lambda: bool(logged.output)), create=False)
+        self.assertRegex(logged.output[0], f"{self.name}.*oncelog apply")
+
     def test_a_percentile_is_a_decimal(self):
         log.publish(self.name, {"ms": "0.10"})
         self.assertEqual(log.aggregate(topics=self.name, p95="ms").rows[0]["p95"], {"ms": Decimal("0.1")})

@@ -59,6 +59,13 @@ test("a worker that drops a topic warns", async (t) => {
   assert.match(warn.mock.calls[0].arguments[0], new RegExp(`the topic refund.*consumers seek ${name} `));
 });
 
+test("a worker names the consumer that it waits for", async (t) => {
+  const [name, stop] = [randomUUID(), new AbortController()];
+  const warn = t.mock.method(console, "warn", () => stop.abort());
+  await log.consume(name, () => {}, { signal: stop.signal, create: false });
+  assert.match(warn.mock.calls[0].arguments[0], new RegExp(`${name}.*oncelog apply`));
+});
+
 test("no connection is used again after a freeze", async (t) => {
   const ports = [];
   const server = createServer((request, response) => response.end(`{"rows":[${request.socket.remotePort}]}`));

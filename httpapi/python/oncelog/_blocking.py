@@ -171,15 +171,16 @@ class Client:
             yield from run(pages.next())
 
     def consume(
-        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None,
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,
         **settings: Unpack[ConsumerSettings],
     ) -> None:
         """Call `handle` for one event of a consumer after the other, until the Event `stop` is set.
 
         If `handle` raises an exception, the event is retried later. The settings are those of
         PUT /consumers/{name}, such as topics=["order"]. Once it has started, a worker outlasts any outage.
+        With create=False, it takes no settings, and waits until the consumer exists.
         """
-        run(self._client.consume(name, handle, stop=stop, **settings))
+        run(self._client.consume(name, handle, stop=stop, create=create, **settings))
 
     def close(self) -> None:
         """Close the connections. That's optional."""

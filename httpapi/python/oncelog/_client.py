@@ -138,7 +138,7 @@ class AsyncClient:
                 yield event
 
     async def consume(
-        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None,
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,
         **settings: Unpack[ConsumerSettings],
     ) -> None:
         """`handle` can be a coroutine function. Cancelling the task gives the remaining events back."""
@@ -146,7 +146,7 @@ class AsyncClient:
         for setting, convert in (("topics", names), ("where", conditions)):
             if body.get(setting) is not None:
                 body[setting] = convert(body[setting])
-        await Worker(self._nodes, name, handle, stop).run(body)
+        await Worker(self._nodes, name, handle, stop).run(body, create)
 
     async def close(self) -> None:
         """Wait for the settlements in progress, and close the connections. Call it before the event loop ends."""

@@ -49,9 +49,13 @@ class Worker:
         self._wait = _WAIT
         self._ended = False
 
-    async def run(self, settings: dict[str, Any]) -> None:
-        call = Request(self._nodes, "PUT", self._path, encode(settings))
-        self._lease = await call.run(self._read_consumer)
+    async def run(self, settings: dict[str, Any], create: bool) -> None:
+        if create:
+            self._lease = await Request(self._nodes, "PUT", self._path, encode(settings)).run(self._read_consumer)
+        elif any(value is not None for value in settings.values()):
+            raise Invalid("a worker with create=False takes no settings, because it doesn't change its consumer")
+        else:
+            await self._await_consumer()
         self._nodes.runtime.spawn(self._keep_lease())
         try:
             limit = 1
@@ -67,6 +71,24 @@ class Worker:
             if self._claim:
                 report = self._report(self._claim, {**self._claim.ack(), "release": True})
                 await self._nodes.runtime.shield(report, f"{self._name}: the last events will be redelivered")
+
+    async def _await_consumer(self) -> None:
+        misses = 0
+        while not self._stopping():
+            try:
+                self._lease = await Request(self._nodes, "GET", self._path).run(self._read_consumer)
+                return
+            except Unavailable as error:
+                if misses == 0:  # The targets may be wrong.
+                    raise
+                logger.warning("%s: still trying: %s", self._name, error)
+            except Invalid as error:
+                if error.problem.get("code") != "not_found":
+                    raise
+                if misses % 60 == 0:
+                    logger.warning('waiting for the consumer %s: check its name, or run "oncelog apply"', self._name)
+                misses += 1
+            await self._nodes.runtime.wait((), _WAIT)
 
     def _read_consumer(self, response: httpx.Response) -> int:
         """Return the lease, and warn if this worker's settings have narrowed the consumer."""

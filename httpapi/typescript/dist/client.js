@@ -113,8 +113,8 @@ export class Client {
      * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
      */
     async consume(name, handle, options = {}) {
-        const { signal, topics, where, leaseSeconds, maxAttempts, ...others } = options;
-        await new Worker(this.#cluster, name, handle, signal).run({
+        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, ...others } = options;
+        await new Worker(this.#cluster, name, handle, signal).run(create, {
             topics: topics && names(topics),
             where: where && conditions(where),
             lease_seconds: leaseSeconds,

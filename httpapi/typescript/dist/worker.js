@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Exchange } from "./exchange.js";
-import { OncelogError, Unavailable } from "./errors.js";
+import { Invalid, OncelogError, Unavailable } from "./errors.js";
 import { parse, stringify } from "./json.js";
 const WAIT = 1; // seconds. A worker can't stop while a node waits for events.
 /** @internal */
@@ -23,8 +23,16 @@ export class Worker {
         this.handle = handle;
         this.signal = signal;
     }
-    async run(settings) {
-        this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+    async run(create, settings) {
+        if (create) {
+            this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+        }
+        else if (Object.values(settings).some((value) => value !== undefined)) {
+            throw new Invalid("a worker with create: false takes no settings, because it doesn't change its consumer");
+        }
+        else {
+            await this.#awaitConsumer();
+        }
         void this.#keepLease();
         try {
             for (let limit = 1; !this.signal?.aborted;) {
@@ -41,6 +49,28 @@ export class Worker {
             this.#ended = true;
             if (this.#claim)
                 await this.#report(this.#claim, { ...this.#claim.ack, release: true });
+        }
+    }
+    async #awaitConsumer() {
+        const note = `oncelog: waiting for the consumer ${this.name}: check its name, or run "oncelog apply"`;
+        for (let misses = 0; !this.signal?.aborted; await sleep(WAIT * 1000)) {
+            try {
+                this.#lease = (await this.#send("GET", "")).lease_seconds;
+                return;
+            }
+            catch (error) {
+                if (error instanceof OncelogError && error.problem.code === "not_found") {
+                    if (misses % 60 === 0)
+                        console.warn(note);
+                    misses++;
+                }
+                else if (error instanceof Unavailable && misses > 0) { // Before any response, the targets may be wrong.
+                    this.#warn("still trying", error);
+                }
+                else {
+                    throw error;
+                }
+            }
         }
     }
     async #nextClaim(limit) {
@@ -108,7 +138,7 @@ export class Worker {
     }
     #send(method, action, body, options = {}) {
         const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
-        const request = { method, path, body: stringify(body), ...options };
+        const request = { method, path, ...(body && { body: stringify(body) }), ...options };
         return new Exchange(this.cluster, request).run(({ headers, text }) => {
             for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
                 if (code === "narrowed")

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, Exchange } from "./exchange.js";
-import { OncelogError, Unavailable } from "./errors.js";
+import { Invalid, OncelogError, Unavailable } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Delivery, Signal } from "./types.js";
 
@@ -29,8 +29,14 @@ export class Worker {
     readonly signal: Signal | undefined,
   ) {}
 
-  async run(settings: object): Promise<void> {
-    this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+  async run(create: boolean, settings: object): Promise<void> {
+    if (create) {
+      this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+    } else if (Object.values(settings).some((value) => value !== undefined)) {
+      throw new Invalid("a worker with create: false takes no settings, because it doesn't change its consumer");
+    } else {
+      await this.#awaitConsumer();
+    }
     void this.#keepLease();
     try {
       for (let limit = 1; !this.signal?.aborted; ) {
@@ -44,6 +50,25 @@ export class Worker {
     } finally {
       this.#ended = true;
       if (this.#claim) await this.#report(this.#claim, { ...this.#claim.ack, release: true });
+    }
+  }
+
+  async #awaitConsumer(): Promise<void> {
+    const note = `oncelog: waiting for the consumer ${this.name}: check its name, or run "oncelog apply"`;
+    for (let misses = 0; !this.signal?.aborted; await sleep(WAIT * 1000)) {
+      try {
+        this.#lease = (await this.#send("GET", "")).lease_seconds;
+        return;
+      } catch (error) {
+        if (error instanceof OncelogError && error.problem.code === "not_found") {
+          if (misses % 60 === 0) console.warn(note);
+          misses++;
+        } else if (error instanceof Unavailable && misses > 0) { // Before any response, the targets may be wrong.
+          this.#warn("still trying", error);
+        } else {
+          throw error;
+        }
+      }
     }
   }
 
@@ -104,9 +129,9 @@ export class Worker {
     }
   }
 
-  #send(method: string, action: string, body: object, options = {}): Promise<any> {
+  #send(method: string, action: string, body?: object, options = {}): Promise<any> {
     const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
-    const request = { method, path, body: stringify(body), ...options };
+    const request = { method, path, ...(body && { body: stringify(body) }), ...options };
     return new Exchange(this.cluster, request).run(({ headers, text }) => {
       for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
         if (code === "narrowed") console.warn(`oncelog: ${detail}`);

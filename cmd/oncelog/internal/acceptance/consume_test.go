@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -137,4 +138,25 @@ func TestBadUseOfConsume(t *testing.T) {
 		require.Equal(t, cli.ExitUsage, f.status, "%s: %s", args, f.err)
 		require.Contains(t, f.err, want)
 	}
+}
+
+func TestAWorkerThatCreatesNothingWaitsForItsConsumer(t *testing.T) {
+	t.Parallel()
+	node := startCommand(t, serveArgs(filepath.Join(t.TempDir(), "n1"))...)
+	target := "--targets=" + node.err.Find(t, `n1 serves (http://[0-9.:]+);`)
+	require.Contains(t, do(t, "", "consume", "mailer", "--no-create", "--topic=a", target).err, "--topic: leave it out")
+	good(t, someEvents, "publish", target)
+	mailer := startCommand(t, "consume", "mailer", "--no-create", target, "--", "sh", "-c", "echo did $ONCELOG_ID")
+	mailer.err.Find(t, `waiting for the consumer mailer`)
+	typo := startCommand(t, "consume", "mialer", "--no-create", target)
+	typo.err.Find(t, `waiting for the consumer mialer`)
+	require.Equal(t, cli.ExitGood, typo.end())
+	require.Contains(t, good(t, "", "consumers", target), "There are no consumers.")
+
+	file := filepath.Join(t.TempDir(), "definitions.toml")
+	require.NoError(t, os.WriteFile(file, []byte("[consumer.mailer]\ntopic = ['a']"), 0o600))
+	good(t, "", "apply", file, target)
+	mailer.out.Find(t, `did 3\n`)
+	require.Equal(t, cli.ExitGood, mailer.end())
+	require.Equal(t, "did 1\ndid 3\n", mailer.out.String())
 }

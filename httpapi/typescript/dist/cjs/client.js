@@ -116,8 +116,8 @@ class Client {
      * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
      */
     async consume(name, handle, options = {}) {
-        const { signal, topics, where, leaseSeconds, maxAttempts, ...others } = options;
-        await new worker_js_1.Worker(this.#cluster, name, handle, signal).run({
+        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, ...others } = options;
+        await new worker_js_1.Worker(this.#cluster, name, handle, signal).run(create, {
             topics: topics && (0, queries_js_1.names)(topics),
             where: where && (0, queries_js_1.conditions)(where),
             lease_seconds: leaseSeconds,

@@ -26,8 +26,16 @@ class Worker {
         this.handle = handle;
         this.signal = signal;
     }
-    async run(settings) {
-        this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+    async run(create, settings) {
+        if (create) {
+            this.#lease = (await this.#send("PUT", "", settings)).lease_seconds;
+        }
+        else if (Object.values(settings).some((value) => value !== undefined)) {
+            throw new errors_js_1.Invalid("a worker with create: false takes no settings, because it doesn't change its consumer");
+        }
+        else {
+            await this.#awaitConsumer();
+        }
         void this.#keepLease();
         try {
             for (let limit = 1; !this.signal?.aborted;) {
@@ -44,6 +52,28 @@ class Worker {
             this.#ended = true;
             if (this.#claim)
                 await this.#report(this.#claim, { ...this.#claim.ack, release: true });
+        }
+    }
+    async #awaitConsumer() {
+        const note = `oncelog: waiting for the consumer ${this.name}: check its name, or run "oncelog apply"`;
+        for (let misses = 0; !this.signal?.aborted; await (0, promises_1.setTimeout)(WAIT * 1000)) {
+            try {
+                this.#lease = (await this.#send("GET", "")).lease_seconds;
+                return;
+            }
+            catch (error) {
+                if (error instanceof errors_js_1.OncelogError && error.problem.code === "not_found") {
+                    if (misses % 60 === 0)
+                        console.warn(note);
+                    misses++;
+                }
+                else if (error instanceof errors_js_1.Unavailable && misses > 0) { // Before any response, the targets may be wrong.
+                    this.#warn("still trying", error);
+                }
+                else {
+                    throw error;
+                }
+            }
         }
     }
     async #nextClaim(limit) {
@@ -111,7 +141,7 @@ class Worker {
     }
     #send(method, action, body, options = {}) {
         const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
-        const request = { method, path, body: (0, json_js_1.stringify)(body), ...options };
+        const request = { method, path, ...(body && { body: (0, json_js_1.stringify)(body) }), ...options };
         return new exchange_js_1.Exchange(this.cluster, request).run(({ headers, text }) => {
             for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
                 if (code === "narrowed")

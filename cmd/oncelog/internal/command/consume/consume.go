@@ -44,6 +44,8 @@ type consumeOptions struct {
 	changeTopics, yes bool
 	// noWhere removes the consumer's conditions.
 	noWhere bool
+	// noCreate waits for the consumer instead of creating it.
+	noCreate bool
 	// hook or database is what to describes. At most one of them is set.
 	hook     *webhook
 	database *database
@@ -124,6 +126,7 @@ func (o *consumeOptions) declare(flags *pflag.FlagSet) {
 		"letter, 1 to 100, or 0 for no limit (default no limit for a new consumer)")
 	flags.Var(&o.after, "after",
 		"where a new consumer starts: after this position, or last for new events only (default the oldest event)")
+	flags.BoolVar(&o.noCreate, "no-create", false, "wait until the consumer exists, instead of creating it")
 	flags.BoolVar(&o.dead, "dead", false, "process each dead letter once, and remove it if it succeeds")
 	flags.BoolVar(&o.changeTopics, "change-topics", false,
 		"change the topics, source or conditions, even if running workers get fewer events, or events are skipped")
@@ -182,6 +185,9 @@ func (o *consumeOptions) check(c *console.Console, cmd *cobra.Command, args []st
 	if err := o.checkDead(cmd.Flags(), args[0], command); err != nil {
 		return nil, err
 	}
+	if o.noCreate {
+		return command, rejectChanges(cmd.Flags(), "no-create")
+	}
 	return command, o.checkSettings()
 }
 
@@ -219,10 +225,16 @@ func consume(ctx context.Context, c *console.Console, o consumeOptions, name str
 	}
 	defer log.Close()
 	var consumer *client.Consumer
-	if o.dead {
+	switch onlyShows := o.to == "" && len(command) == 0; {
+	case o.dead:
 		consumer, err = o.existing(ctx, log, name)
-	} else {
-		consumer, err = o.join(ctx, c, log, name, o.to == "" && len(command) == 0)
+	case o.noCreate:
+		consumer, err = o.await(ctx, c, log, name, onlyShows)
+		if ctx.Err() != nil {
+			return nil
+		}
+	default:
+		consumer, err = o.join(ctx, c, log, name, onlyShows)
 	}
 	if err != nil {
 		return err

@@ -22,12 +22,17 @@ func (o *consumeOptions) checkDead(flags *pflag.FlagSet, name string, command []
 		return cli.Usagef("--dead needs a command or --to; to look at the dead letters, run \"oncelog consumers dead %s\"",
 			name)
 	}
+	return rejectChanges(flags, "dead", "yes")
+}
+
+// rejectChanges returns an error if a flag changes the consumer, or is among others. mode is the flag that forbids it.
+func rejectChanges(flags *pflag.FlagSet, mode string, others ...string) error {
 	changing := []string{
-		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "after", "change-topics", "yes",
+		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "after", "change-topics",
 	}
-	for _, flag := range changing {
+	for _, flag := range append(changing, others...) {
 		if flags.Changed(flag) {
-			return cli.Usagef("--%s: leave it out, because --dead doesn't change the consumer", flag)
+			return cli.Usagef("--%s: leave it out, because --%s doesn't change the consumer", flag, mode)
 		}
 	}
 	return nil

@@ -43,6 +43,17 @@ func (o *consumeOptions) join(
 	return log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) }), name, o.settings)
 }
 
+// await is join for a worker that creates and changes nothing.
+func (o *consumeOptions) await(
+	ctx context.Context, c *console.Console, log *client.Client, name string, onlyShows bool,
+) (*client.Consumer, error) {
+	consumer, err := log.AwaitConsumer(ctx, name, func(err error) { c.Say("%v", err) })
+	if err != nil || !onlyShows || o.yes {
+		return consumer, err
+	}
+	return consumer, o.confirmTaking(ctx, c, &consumer.Consumer)
+}
+
 // checkTakeover returns an error if the settings would take events from a running worker, or skip
 // events that stopped workers have left.
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {

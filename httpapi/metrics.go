@@ -23,7 +23,7 @@ func newRequestCounter() *prometheus.CounterVec {
 		Help: "Completed requests, by documented path and status.",
 	}, []string{"path", "code"})
 	paths := []string{
-		"/publish", "/publish/batch", "/inbox/{name}",
+		"/publish", "/publish/batch", "/holds", "/holds/batch", "/inbox/{name}",
 		"/v1/logs", "/_bulk", "/elasticsearch/_bulk", "/elasticsearch/{index}/_bulk",
 	}
 	for _, path := range paths {

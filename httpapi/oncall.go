@@ -13,7 +13,7 @@ import (
 
 // recorder is a [Log] that lists what has gone wrong, and who has changed what.
 type recorder interface {
-	// NoteRejection sets Count and At itself. isStranger means that the sender lacks a valid token or signature.
+	// NoteRejection sets Count and At itself. isStranger means that the sender lacks a known token or signature.
 	NoteRejection(r oncelog.Rejection, isStranger bool)
 	// BeginQuery starts to time a query. The caller must call end once.
 	BeginQuery(by, from, path string) (end func() (wasSlow bool))
@@ -37,7 +37,9 @@ func (s *Server) noteFailure(r *http.Request, err error) {
 func (s *Server) noteRejection(r *http.Request, cause rejection.Cause) {
 	entry := oncelog.Rejection{By: senderOf(r), From: hostOf(r.RemoteAddr), Topic: cause.Topic, Reason: cause.Reason}
 	if cause.Reason == string(codeUnauthenticated) || cause.Reason == string(codeSignature) {
-		s.backend.NoteRejection(oncelog.Rejection{By: noToken, From: entry.From, Reason: string(codeUnauthenticated)}, true)
+		entry.Topic, entry.Reason = "", string(codeUnauthenticated)
+		// An expired token still has its grant, and only its owner can send it.
+		s.backend.NoteRejection(entry, grantOf(r.Context()) == nil)
 		return
 	}
 	// A webhook only has a topic once its signature is checked.

@@ -43,16 +43,19 @@ groups:
           summary: Changes by people must be repeated, {{ $value }} in all
           do: '"oncelog status" lists erasures, revoked tokens and other changes from a related log. Repeat them, and then run "oncelog dismiss".'
           runbook: recovery.md#lost-changes
+      # Holds have their own ratio, so that busy publishers can't hide them.
       - alert: OncelogPublishersTurnedAway
         expr: >
           sum by (job) (rate(oncelog_http_requests_total{path=~"/publish.*|/v1/logs|.*/_bulk",code=~"401|403|429|5.."}[5m]))
           / sum by (job) (rate(oncelog_http_requests_total{path=~"/publish.*|/v1/logs|.*/_bulk"}[5m])) > 0.01
+          or sum by (job) (rate(oncelog_http_requests_total{path=~"/holds.*",code=~"401|403|429|5.."}[5m]))
+          / sum by (job) (rate(oncelog_http_requests_total{path=~"/holds.*"}[5m])) > 0.01
           or sum by (job) (rate(oncelog_publish_events_total{outcome=~"not_applied|unknown"}[5m]))
           / sum by (job) (rate(oncelog_publish_events_total[5m])) > 0.01
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of publish requests or events are not acknowledged"
+          summary: "{{ $value | humanizePercentage }} of publish requests, holds or events are not acknowledged"
           do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.'
           runbook: troubleshooting.md#a-client-gets-an-error
       # A stream gets 200 even if some of its lines are rejected, so its client may not notice.
@@ -74,11 +77,13 @@ groups:
           runbook: publish.md#what-conflict-means
       # These two also last for a day. If you expect them somewhere, leave that out, as in {by!="staging"}.
       - alert: OncelogRequestsRejected
-        expr: sum by (job, by, topic, reason) (oncelog_recent_rejections{reason=~"schema|limits|grant|invalid_event"})
+        expr: >
+          sum by (job, by, topic, reason) (oncelog_recent_rejections{reason=~"schema|limits|grant|invalid_event"}
+          or oncelog_recent_rejections{reason="unauthenticated",by!="anybody"})
         labels: { severity: ticket }
         annotations:
           summary: 'Events from {{ $labels.by }}{{ with $labels.topic }} for the topic {{ . }}{{ end }} were rejected: {{ $labels.reason }}'
-          do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.'
+          do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, or replace an expired token, and publish the events again.'
           runbook: troubleshooting.md#events-are-missing
       - alert: OncelogUsageSkipped
         expr: max by (job, meter, reason) (oncelog_meter_skipped_position)

@@ -52,8 +52,8 @@ tests:
       - eval_time: 1h
         alertname: OncelogRequestsRejected
         exp_alerts:
-          - { exp_labels: { severity: ticket, job: o, by: shop, topic: usage, reason: schema }, exp_annotations: { summary: 'Events from shop for the topic usage were rejected: schema', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
-          - { exp_labels: { severity: ticket, job: o, by: cron, reason: invalid_event }, exp_annotations: { summary: 'Events from cron were rejected: invalid_event', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+          - { exp_labels: { severity: ticket, job: o, by: shop, topic: usage, reason: schema }, exp_annotations: { summary: 'Events from shop for the topic usage were rejected: schema', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, or replace an expired token, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
+          - { exp_labels: { severity: ticket, job: o, by: cron, reason: invalid_event }, exp_annotations: { summary: 'Events from cron were rejected: invalid_event', do: '"oncelog status" shows where they come from, and "oncelog audit" shows who has changed a schema or a meter. Fix the cause, or replace an expired token, and publish the events again.', runbook: troubleshooting.md#events-are-missing } }
       - { eval_time: 2h, alertname: OncelogRequestsRejected }
   # All nodes skip the same usage, but one is a little behind.
   - interval: 1m

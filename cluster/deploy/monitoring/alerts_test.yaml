@@ -155,7 +155,7 @@ tests:
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, node: n3 }, exp_annotations: { summary: n3 cannot keep up, do: 'Check this node''s disk and network. Publishing slows down only if another node fails, too.', runbook: troubleshooting.md#the-cluster-is-slow } }]
       - eval_time: 13m
         alertname: OncelogPublishersTurnedAway
-        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '3.846% of publish requests or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
+        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '3.846% of publish requests, holds or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
       - { eval_time: 13m, alertname: OncelogCopiesDiffer }
       - eval_time: 17m
         alertname: OncelogCopiesDiffer
@@ -174,7 +174,7 @@ tests:
       - { eval_time: 14m, alertname: OncelogPublishersTurnedAway }
       - eval_time: 28m
         alertname: OncelogPublishersTurnedAway
-        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '20% of publish requests or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
+        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '20% of publish requests, holds or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
   # One of two clusters is gone, with all that answered Prometheus.
   - interval: 15s
     input_series:
@@ -196,7 +196,7 @@ tests:
       - { eval_time: 9m, alertname: OncelogWebhooksTurnedAway }
       - eval_time: 15m
         alertname: OncelogPublishersTurnedAway
-        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '10% of publish requests or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
+        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: { summary: '10% of publish requests, holds or events are not acknowledged', do: 'Check the status codes. 401: the token expired. 403: the token may not do this. 429: a node is overloaded. 503: there is no majority. 507: the disk is nearly full.', runbook: troubleshooting.md#a-client-gets-an-error } }]
       - eval_time: 15m
         alertname: OncelogWebhooksTurnedAway
         exp_alerts: [{ exp_labels: { severity: ticket, job: o }, exp_annotations: { summary: '100% of the webhooks are rejected', do: 'The sender lists each delivery with its response. 401 usually means that sender and inbox have different secrets. Fix the cause, then redeliver the webhooks.', runbook: troubleshooting.md#a-client-gets-an-error } }]

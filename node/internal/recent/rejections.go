@@ -33,7 +33,7 @@ type Rejections struct {
 
 type rejectionKey struct{ by, topic, reason string }
 
-// Add counts a rejection, and sets its Count and At. isStranger means that the sender lacks a valid token or signature.
+// Add counts a rejection, and sets its Count and At. isStranger means that the sender lacks a known token or signature.
 func (r *Rejections) Add(next oncelog.Rejection, isStranger bool) {
 	// A decoded topic shares its memory with payloads.
 	next.Topic = strings.Clone(next.Topic)

@@ -109,6 +109,9 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 	s.Counter("oncelog_cluster_digest_mismatches_total",
 		"How often another node had a different digest at the same log entry. Anything except 0 is a defect.",
 		f.Differences)
+	s.Gauge("oncelog_retention_paused_rules",
+		"Retention rules and keeps of meters that are paused after a restore, until someone confirms them.",
+		float64(f.Cluster.RestingRules))
 	scrapeBackupStatus(s, f.Cluster.Backup)
 	lag, up := make(map[string]uint64), make(map[string]float64)
 	for _, m := range f.Cluster.Nodes {

@@ -280,6 +280,16 @@ groups:
           summary: "Keys have outlived keep-keys by {{ $value | humanizeDuration }}"
           do: '"oncelog status" names the topic and the cause, such as a sender whose clock is ahead. Overdue keys take memory and disk space.'
           runbook: keys.md#when-keys-expire
+      # With "for: 1d", each restart of a single node would begin a new day.
+      - alert: OncelogRetentionPaused
+        expr: >
+          max by (job) (oncelog_retention_paused_rules) > 0
+          and max by (job) (max_over_time(oncelog_retention_paused_rules[2h] offset 1d)) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: Events, keys or rows have stopped expiring since a restore
+          do: Check the rules with "oncelog retention", and then run "oncelog retention confirm".
+          runbook: recovery.md#after-a-restore
       - alert: OncelogConsumerBehind
         expr: >
           time() - max by (job, consumer) (oncelog_consumer_oldest_timestamp_seconds and on (job, instance) oncelog_raft_is_leader == 1) > 600

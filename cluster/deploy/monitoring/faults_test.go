@@ -53,6 +53,25 @@ func TestAnExpiredTokenRaisesAlertsAlthoughItOnlyPlacesHolds(t *testing.T) {
 		`{alertname="OncelogPublishersTurnedAway"}`, `{alertname="OncelogRequestsRejected",by="api"}`)
 }
 
+func TestRetentionThatStaysPausedRaisesAnAlertAfterADay(t *testing.T) {
+	t.Parallel()
+	var paused, confirmed sample
+	withNode(t, func(t *testing.T, n *scraped) {
+		rule := oncelog.RetentionRule{Topic: "order", MaxAge: time.Hour}
+		require.NoError(t, n.log.SetRetention(t.Context(), rule))
+		n.publish(1)
+		time.Sleep(time.Minute) // for the backup
+		n.stop()
+		n.start()
+		paused = n.sample()
+		require.NoError(t, n.log.SetRetention(t.Context(), rule))
+		confirmed = n.sample()
+	})
+	requireAlerts(t, paused, paused, 23*time.Hour)
+	requireAlerts(t, paused, paused, 25*time.Hour, `{alertname="OncelogRetentionPaused"}`)
+	requireAlerts(t, confirmed, confirmed, 25*time.Hour)
+}
+
 // scraped is a single node with tokens and backups, on virtual time.
 type scraped struct {
 	*node.Node

@@ -120,12 +120,16 @@ type Consumer struct {
 	Selection string
 	// Origin is the id of the original log. A log that was restored from a backup keeps its origin.
 	Origin string
-	// Blocked explains why the consumer doesn't deliver any events. It's "" if the consumer isn't
-	// blocked.
+	// Blocked explains why the consumer doesn't deliver any events. It's "dead letters",
+	// [BlockedByRetention], or "" if the consumer isn't blocked.
 	Blocked string
 	// Claims contains the current claims. It's empty in a list of consumers.
 	Claims []ConsumerClaim
 }
+
+// BlockedByRetention is the [Consumer.Blocked] of a consumer whose next events were removed. Its workers get an
+// [ErrTrimmed] until someone moves it.
+const BlockedByRetention = "retention"
 
 // MaxLag is the highest value of [Consumer.Lag].
 const MaxLag = 1_000_000

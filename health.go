@@ -482,6 +482,10 @@ func (h Health) withConsumers(consumers []Consumer) Health {
 }
 
 func adviceForConsumer(c *Consumer) string {
+	if c.Blocked == BlockedByRetention {
+		return fmt.Sprintf(`%s is blocked, because retention has removed events that it hadn't processed: `+
+			`"oncelog consumers seek %[1]s 0" restarts it at the oldest event that is left.`, c.Name)
+	}
 	if c.Blocked != "" {
 		return fmt.Sprintf(`%s delivers no events, because it has too many dead letters: `+
 			`"oncelog consumers dead %[1]s" lists them.`, c.Name)

@@ -136,7 +136,7 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		s.Gauge("oncelog_consumer_failing_events", "Events that failed and that a consumer keeps retrying.",
 			float64(c.Failing), "consumer", c.Name)
 		s.Truth("oncelog_consumer_blocked",
-			"1 while a consumer hands out no events because it has too many dead letters, else 0.",
+			"1 while a consumer hands out no events because of dead letters or retention, else 0.",
 			c.Blocked != "", "consumer", c.Name)
 	}
 }

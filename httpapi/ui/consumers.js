@@ -62,8 +62,9 @@ async function loadDeadLetters(name, signal) {
 }
 
 // stateOf sums up a consumer in a word and in a sentence. A lower rank is more urgent.
-function stateOf({ blocked, stuck, failing, waiting = 0, lag, dead, asked_at: asked, claims }) {
+function stateOf({ name, blocked, stuck, failing, waiting = 0, lag, dead, asked_at: asked, claims }) {
   const held = waiting ? `, which holds up ${lag < maxLag ? '' : 'at least '}${several(waiting, 'later event')}` : '';
+  if (blocked === 'retention') return { rank: 0, word: 'blocked', care: true, text: `Retention has removed events that it hadn't processed. To restart it at the oldest event that is left, run "oncelog consumers seek ${name} 0".` };
   if (blocked) return { rank: 0, word: 'blocked', care: true, text: 'It delivers no events, because it has too many dead letters. Retry or remove some of them.' };
   if (stuck) return { rank: 1, word: 'stuck', care: true, text: `Event ${whole(stuck)} has been failing for minutes${held}.` };
   if (failing) return { rank: 2, word: 'failing', care: true, text: `It's retrying ${several(failing, 'event')} after a failure${held}.` };

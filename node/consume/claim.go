@@ -415,7 +415,7 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 // needs, at position first or later.
 func (k *Keeper) checkKept(ctx context.Context, c *consumer.Consumer, first uint64) error {
 	q := queryOf(&c.Settings, first-1)
-	q.Before = first + 1
+	q.Before = first // the store looks for a gap even if it has nothing to read
 	q.Whole = max(first, c.Whole)
 	for _, err := range k.Store.Events(ctx, q) {
 		return err

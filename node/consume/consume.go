@@ -59,7 +59,7 @@ type Keeper struct {
 
 	// readTime is maxReadTime, except in tests.
 	readTime time.Duration
-	// measuring runs measureAll.
+	// measuring runs measureAll and measureOvertaken.
 	measuring singleflight.Group
 	// mu guards the fields below.
 	mu    sync.Mutex
@@ -105,7 +105,9 @@ func (k *Keeper) cluster() part.Cluster {
 // Stop ends all waiting claims, which then return no events.
 func (k *Keeper) Stop() {
 	k.end()
-	_, _, _ = k.measuring.Do("", k.measureAll) // waits for the measurement in progress
+	// These wait for the measurements in progress.
+	_, _, _ = k.measuring.Do("", k.measureAll)
+	_, _, _ = k.measuring.Do("overtaken", k.measureOvertaken)
 }
 
 // changed records the log's own time. It also wakes the workers waiting for the named consumers, or

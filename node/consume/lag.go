@@ -36,6 +36,8 @@ type measured struct {
 	// waiting maps the position of a failing event to the number of events behind it in its lane.
 	waiting map[uint64]uint64
 	worst   failure
+	// isOvertaken means that retention has removed events that the consumer still needs.
+	isOvertaken bool
 	// next is the earliest time for another measurement, unless a caller needs an exact lag.
 	next time.Time
 }
@@ -181,6 +183,13 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	if m.worst.isStuck(k.Clock()) && c.FindFailing(m.worst.id) != nil {
 		shown.Stuck = m.worst.id
 	}
+	if m.isOvertaken {
+		shown.Blocked = oncelog.BlockedByRetention
+		// The count passes over removed events, but they aren't done.
+		for _, lane := range c.Lanes {
+			shown.Done = min(shown.Done, lane.Done)
+		}
+	}
 	if c.IsBlocked() {
 		shown.Blocked = blockedByDead
 	}
@@ -202,11 +211,12 @@ func (k *Keeper) origin() string {
 func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, until time.Time) (measured, error) {
 	last := k.Store.LastID()
 	erased := k.Store.Erased().Len()
+	isOvertaken := k.isOvertaken(ctx, c)
 	begin := time.Now()
 	k.mu.Lock()
 	known := k.lags[c.Name]
 	k.mu.Unlock()
-	isCurrent := known != nil && known.consumer == c && known.erased == erased
+	isCurrent := known != nil && known.consumer == c && known.erased == erased && known.isOvertaken == isOvertaken
 	if known != nil && (isCurrent && known.reached >= last || !exact && begin.Before(known.next)) {
 		return *known, nil
 	}
@@ -217,7 +227,7 @@ func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, 
 		if err != nil {
 			return measured{}, err
 		}
-		known = &measured{consumer: c, erased: erased, reached: last, worst: worst}
+		known = &measured{consumer: c, erased: erased, reached: last, worst: worst, isOvertaken: isOvertaken}
 		if f := c.FirstAside(); f != nil {
 			r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
 			if err != nil {

@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -63,9 +64,45 @@ func heldLanes(c *consumer.Consumer) map[int]uint64 {
 // and counts events only while some consumer has failing events or is blocked.
 func (k *Keeper) Stuck() []oncelog.Consumer {
 	mayBeStuck := func(c *consumer.Consumer) bool { return len(c.Failing) > 0 || c.IsBlocked() }
-	if !slices.ContainsFunc(k.FSM.Consumers().All(), mayBeStuck) {
+	// The measurements are for the next call.
+	switch all := k.FSM.Consumers().All(); {
+	case slices.ContainsFunc(all, mayBeStuck):
+		k.measuring.DoChan("", k.measureAll)
+	case len(all) > 0 && k.Store.RemovedEvents() > 0:
+		k.measuring.DoChan("overtaken", k.measureOvertaken)
+	default:
 		return nil
 	}
-	k.measuring.DoChan("", k.measureAll) // for the next call
 	return slices.DeleteFunc(k.lastMeasured(), func(c oncelog.Consumer) bool { return c.Stuck == 0 && c.Blocked == "" })
+}
+
+// measureOvertaken is measureAll for the consumers that retention has just overtaken, or that were moved since.
+func (k *Keeper) measureOvertaken() (none any, err error) {
+	for _, c := range k.FSM.Consumers().All() {
+		k.mu.Lock()
+		known := k.lags[c.Name]
+		k.mu.Unlock()
+		wasOvertaken := known != nil && known.isOvertaken
+		if k.life.Err() == nil && k.isOvertaken(k.life, c) != wasOvertaken {
+			_, _ = k.measure(k.life, c, true, k.soon())
+		}
+	}
+	return none, nil
+}
+
+// isOvertaken reports whether a claim would fail because retention has removed events.
+func (k *Keeper) isOvertaken(ctx context.Context, c *consumer.Consumer) bool {
+	if k.Store.RemovedEvents() == 0 {
+		return false
+	}
+	after, now := k.Store.LastID(), k.now()
+	for _, lane := range c.Lanes {
+		done := lane.Done
+		// A worker can still finish the events that it has.
+		if claim := c.Claim(lane.Claim); claim != nil && now < claim.Until {
+			done = max(done, claim.Through)
+		}
+		after = min(after, done)
+	}
+	return errors.Is(k.checkKept(ctx, c, after+1), oncelog.ErrTrimmed)
 }

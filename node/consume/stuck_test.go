@@ -58,3 +58,33 @@ func TestAStuckConsumerShowsWhatWaits(t *testing.T) {
 	require.Zero(t, c.Stuck)
 	require.Zero(t, c.Waiting)
 }
+
+func TestAConsumerIsBlockedExactlyIfItsClaimsMissRemovedEvents(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t)
+	k.put(oncelog.ConsumerSettings{Topics: []string{"order"}, Lanes: 1})
+	for _, topic := range []string{"order", "order", "mail", "mail"} {
+		k.publish(topic)
+	}
+	k.trim("mail")
+	require.Empty(t, k.state().Blocked, "another topic")
+	number, ids := k.claim(oncelog.ClaimRequest{})
+	k.trim("order")
+	require.Empty(t, k.state().Blocked, "a worker already has the removed event")
+	_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Events: ids})
+	require.NoError(t, err)
+
+	k.publish("order")
+	k.publish("order")
+	require.EqualValues(t, 2, k.state().Lag)
+	k.trim("order")
+	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	require.ErrorIs(t, err, oncelog.ErrTrimmed)
+	c := k.state()
+	require.Equal(t, "retention", c.Blocked)
+	require.Less(t, c.Done, uint64(5), "the removed event isn't done")
+
+	c, err = k.SeekConsumer(t.Context(), "c", 0)
+	require.NoError(t, err)
+	require.Empty(t, c.Blocked)
+}

@@ -314,8 +314,8 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "The consumer {{ $labels.consumer }} hands out no more events: it has too many dead letters"
-          do: '"oncelog consumers dead {{ $labels.consumer }}" shows why each event failed. Fix the cause, then process or remove the dead letters.'
+          summary: "The consumer {{ $labels.consumer }} hands out no more events"
+          do: 'It has too many dead letters, or retention has removed its next events. "oncelog status" shows which, and what to run.'
           runbook: troubleshooting.md#a-consumer-falls-behind
       # The alert lasts for a day. increase() would miss a grant that is skipped before a new meter's first
       # scrape, and would fire again when a node replays its log.

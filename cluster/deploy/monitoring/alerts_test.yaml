@@ -229,7 +229,7 @@ tests:
       - { eval_time: 10m, alertname: OncelogConsumerBlocked }
       - eval_time: 13m
         alertname: OncelogConsumerBlocked
-        exp_alerts: [{ exp_labels: { severity: ticket, job: o, consumer: crm }, exp_annotations: { summary: 'The consumer crm hands out no more events: it has too many dead letters', do: '"oncelog consumers dead crm" shows why each event failed. Fix the cause, then process or remove the dead letters.', runbook: troubleshooting.md#a-consumer-falls-behind } }]
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, consumer: crm }, exp_annotations: { summary: 'The consumer crm hands out no more events', do: 'It has too many dead letters, or retention has removed its next events. "oncelog status" shows which, and what to run.', runbook: troubleshooting.md#a-consumer-falls-behind } }]
   # The mailer's events fail after the 5th minute, until the 40th. The crm's event succeeds after two minutes, and the next
   # one fails. The hooks are a new consumer. The leader changes in the 20th minute.
   - interval: 1m

@@ -72,6 +72,38 @@ func TestRetentionThatStaysPausedRaisesAnAlertAfterADay(t *testing.T) {
 	requireAlerts(t, confirmed, confirmed, 25*time.Hour)
 }
 
+func TestAConsumerThatRetentionHasOvertakenRaisesAnAlert(t *testing.T) {
+	t.Parallel()
+	var overtaken, moved sample
+	var before, after oncelog.Health
+	withNode(t, func(t *testing.T, n *scraped) {
+		health := func() oncelog.Health {
+			time.Sleep(5 * time.Second)
+			view, err := n.log.Cluster(t.Context())
+			require.NoError(t, err)
+			return view.Health
+		}
+		_, err := n.log.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
+		require.NoError(t, err)
+		n.publish(4)
+		require.NoError(t, n.log.SetRetention(t.Context(), oncelog.RetentionRule{MaxAge: time.Second}))
+		time.Sleep(2 * time.Minute)
+		claim := n.send(n.token("worker", access.Consume, time.Hour), http.MethodPost, "/consumers/mailer/claim", `{"member":"m"}`)
+		require.Equal(t, http.StatusGone, claim.Code)
+		before = health() // it must not depend on a scrape
+		overtaken = n.sample()
+		_, err = n.log.SeekConsumer(t.Context(), "mailer", 0)
+		require.NoError(t, err)
+		after = health()
+		moved = n.sample()
+	})
+	requireAlerts(t, overtaken, overtaken, 20*time.Minute, `{alertname="OncelogConsumerBlocked",consumer="mailer"}`)
+	requireAlerts(t, moved, moved, 20*time.Minute)
+	require.Equal(t, oncelog.Care, before.Tone)
+	require.Contains(t, before.Advice, `"oncelog consumers seek mailer 0"`)
+	require.Equal(t, oncelog.Good, after.Tone)
+}
+
 // scraped is a single node with tokens and backups, on virtual time.
 type scraped struct {
 	*node.Node

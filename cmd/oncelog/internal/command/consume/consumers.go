@@ -83,6 +83,11 @@ func alarming(c *console.Console, n int) console.Painted {
 func printStuck(c *console.Console, s *oncelog.Consumer) {
 	var text string
 	switch {
+	case s.Blocked == oncelog.BlockedByRetention:
+		text = s.Name + " is blocked, because retention has removed events that it hadn't processed. " +
+			"To restart it at the oldest event that is left, run:"
+		c.Print("%s\n  oncelog consumers seek %s 0", c.Paint(console.Orange, c.Wrap(text)), s.Name)
+		return
 	case s.Blocked != "":
 		text = s.Name + " delivers no events: " + s.Blocked
 	case s.Stuck != 0:

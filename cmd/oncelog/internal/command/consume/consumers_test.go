@@ -76,3 +76,10 @@ func TestConsumersFitTheTerminal(t *testing.T) {
 		require.LessOrEqual(t, len([]rune(strings.TrimSpace(line))), 80, line)
 	}
 }
+
+func TestAConsumerThatRetentionHasOvertakenShowsHowToContinue(t *testing.T) {
+	t.Parallel()
+	c, out := newConsole()
+	require.NoError(t, showConsumer(c, cli.OutputTable, &oncelog.Consumer{Name: "mailer", Blocked: "retention"}))
+	require.Regexp(t, `mailer is blocked(?s:.*)oncelog consumers seek mailer 0\n`, out.String())
+}

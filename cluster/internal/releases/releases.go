@@ -83,16 +83,16 @@ func (r Release) Build(t testing.TB) string {
 	unfinished := fmt.Sprintf("%s.%d", program, os.Getpid())
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-pgo=off", "-buildvcs=false",
 		"-ldflags=-s -w -X main.release="+r.Version, "-o", unfinished, "./cmd/oncelog")
-	cmd.Dir = r.checkOut(t)
+	cmd.Dir = r.CheckOut(t)
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.Rename(unfinished, program))
 	return program
 }
 
-// checkOut returns a directory with the release's source. A source archive or a shallow clone lacks
+// CheckOut returns a directory with the release's source. A source archive or a shallow clone lacks
 // it, which skips the test. In a complete clone, a missing commit fails the test.
-func (r Release) checkOut(t testing.TB) string {
+func (r Release) CheckOut(t testing.TB) string {
 	t.Helper()
 	archive := filepath.Join(t.TempDir(), "source.tar")
 	if _, missing := git(t.Context(), "archive", "--output", archive, r.Commit); missing != nil {

@@ -42,8 +42,10 @@ func TestReadmeWorksWhenPasted(t *testing.T) {
 				}
 			}
 			for n := range 3 {
-				metrics := r.run(t, s, fmt.Sprintf("curl -s localhost:%d/metrics | grep -e ^oncelog_meter_ -e ^oncelog_recent_\n", port+n))
+				metrics := r.run(t, s, fmt.Sprintf("curl -s localhost:%d/metrics | grep ^oncelog_\n", port+n))
 				require.NotRegexp(t, "oncelog_recent_rejections|oncelog_meter_skipped_position", metrics, "these raise alerts")
+				const failedHolds = `code="(401|403|429|5..)",path="/holds`
+				require.NotRegexp(t, `(oncelog_consumer_blocked|oncelog_retention_paused|`+failedHolds+`)\S* [^0]`, metrics, "so do these")
 			}
 			if i == 0 {
 				r.requireDemo(t, s, readDocument(t, "docs/getting-started.md"))

@@ -158,7 +158,7 @@ func TestDemo(t *testing.T) {
 		if !entry.IsDir() {
 			output, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 			require.NoError(t, err)
-			require.NotRegexp(t, `couldn't measure|events were rejected.*reason=(schema|limits|grant|invalid_event)`, string(output), "these raise alerts")
+			require.NotRegexp(t, `couldn't measure|events were rejected.*reason=(schema|limits|grant|invalid_event|unauthenticated)`, string(output), "these raise alerts")
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// lostReplies counts the replies that a test has asked to lose, and those that were lost. Invariant: lost <= asked.
+// lostReplies counts the replies that a test has asked to lose, and the replies that were lost. Invariant: lost <= asked.
 type lostReplies struct{ asked, lost atomic.Int64 }
 
 // loseNextReply handles POST /test/lose-next-reply.
@@ -32,7 +32,7 @@ func (s *Server) loseNextReply(w http.ResponseWriter, r *http.Request) error {
 // serveOrLose is serveRoute for a test's node. It loses a reply if the test has asked for that.
 func (s *Server) serveOrLose(w http.ResponseWriter, r *http.Request, rt *route) {
 	lost := s.replies.lost.Load()
-	storesEvents := isPublication(r, rt) && !strings.HasPrefix(rt.path, "/holds")
+	storesEvents := r.Method == http.MethodPost && isPublication(r, rt) && !strings.HasPrefix(rt.path, "/holds")
 	if !storesEvents || lost == s.replies.asked.Load() {
 		s.serveRoute(w, r, rt)
 		return

@@ -18,7 +18,7 @@ import (
 const firstTestYear, lastTestYear = 1970, 2200
 
 // TestClock is a running clock that a test can move ahead. All nodes of the test's cluster share one, in
-// [Config.TestClock]. Most tests get theirs from package clustertest. Its methods may be called from any goroutine.
+// [Config.TestClock]. Most tests get their clock from package clustertest. Its methods may be called from any goroutine.
 //
 // Unlike [Config.Clock], it also moves the log's own time, so holds, leases, events and keys expire. Timeouts, tokens
 // and certificates stay on real time.
@@ -33,12 +33,10 @@ type TestClock struct {
 	// turn lets one advance run at a time. A mutex would stop the time inside synctest.Test.
 	turn chan struct{}
 
-	// mu guards the fields below.
+	// mu guards nodes.
 	mu sync.Mutex
 	// nodes has each node whose directory began with this clock. A value is nil until its node has started.
 	nodes map[uuid.UUID]*Node
-	// logTime is the log's own time right after the last skip.
-	logTime time.Duration
 }
 
 // NewTestClock returns a clock that shows start now. That may be any time from 1970 to 2200.
@@ -56,6 +54,16 @@ func NewTestClock(start time.Time) (*TestClock, error) {
 // Now returns the clock's time in UTC. It never decreases.
 func (c *TestClock) Now() time.Time {
 	return c.start.Add(time.Since(c.created) + time.Duration(c.skipped.Load()))
+}
+
+// testTick returns the source of the log's own time, or nil without a test clock. Both times then move equally, even
+// without a leader, so the guards against wrong clocks see no jump, and each deadline has an exact date.
+func (c Config) testTick() func() uint64 {
+	clock := c.TestClock
+	if clock == nil {
+		return nil
+	}
+	return func() uint64 { return uint64(clock.Now().Sub(clock.start).Milliseconds()) }
 }
 
 // Warning describes the first event that had the machine's date instead of this clock's, or is "".
@@ -79,7 +87,7 @@ func (c Config) checkTestClock() error {
 	return nil
 }
 
-// admit accepts a temporary node, or a later start of one that had this clock. Advancing deletes data, so it goes by the
+// admit accepts a temporary node, or a node that had this clock before. Advancing deletes data, so it goes by the
 // node's id: a path could lead to other data by now.
 func (c *TestClock) admit(n *Node) error {
 	c.mu.Lock()
@@ -98,28 +106,6 @@ func (c *TestClock) add(n *Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes[n.group.Self] = n
-	n.skipTo(c.logTime)
-}
-
-// skip moves the date and the log's own time equally, so the guards against wrong clocks see no jump. It tells all
-// nodes, because any of them may lead before the log has recorded the new time.
-func (c *TestClock) skip(leader *Node, d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	// The date goes first. A checkpoint with the new tick and the old date would hold back the horizons.
-	c.skipped.Add(int64(d))
-	c.logTime = leader.group.Time() + d
-	leader.skipTo(c.logTime) // before any other node wakes its workers
-	for _, n := range c.nodes {
-		if n != nil && n != leader {
-			n.skipTo(c.logTime)
-		}
-	}
-}
-
-func (n *Node) skipTo(logTime time.Duration) {
-	n.group.SkipTo(logTime)
-	n.consumers.SkipTo(uint64(logTime.Milliseconds()))
 }
 
 // running returns the nodes that have started, and aren't stopping.

@@ -27,35 +27,42 @@ func (c *TestClock) Advance(ctx context.Context, d time.Duration) error {
 	if d < 0 {
 		return invalidAdvance("must not be negative, because the test clock never moves back")
 	}
-	return c.advance(ctx, func() time.Duration { return d })
+	return c.advance(ctx, func() time.Time { return c.Now().Add(d) })
 }
 
 // AdvanceTo is like [TestClock.Advance] with a target. A target in the past moves nothing, so retrying is always safe.
 func (c *TestClock) AdvanceTo(ctx context.Context, t time.Time) error {
-	return c.advance(ctx, func() time.Duration { return max(t.Sub(c.Now()), 0) })
+	return c.advance(ctx, func() time.Time { return t })
 }
 
 func invalidAdvance(detail string) error {
 	return &oncelog.ValidationError{What: "advance", Fields: []oncelog.FieldError{{Detail: detail}}}
 }
 
-// advance waits for other advances, and only then asks how far to go.
-func (c *TestClock) advance(ctx context.Context, distance func() time.Duration) error {
+// advance waits for other advances, and only then asks for the target.
+func (c *TestClock) advance(ctx context.Context, getTarget func() time.Time) error {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
 		return c.unfinished(ctx.Err())
 	}
-	left := distance()
-	if c.Now().Add(left).Year() > lastTestYear {
+	if getTarget().UTC().Year() > lastTestYear {
 		return invalidAdvance(fmt.Sprintf("the test clock can't go beyond the year %d", lastTestYear))
 	}
-	for length := max(minStep, left/maxSteps); ; left -= length {
-		if err := c.step(ctx, min(left, length)); err != nil {
+	// The newest events only start to age with a checkpoint, so a duration counts from there.
+	if err := c.atLeader(ctx, (*Node).addCheckpoint); err != nil {
+		return c.unfinished(err)
+	}
+	target := getTarget()
+	step := max(minStep, target.Sub(c.Now())/maxSteps)
+	for {
+		left := max(target.Sub(c.Now()), 0)
+		c.skip(min(left, step))
+		if err := c.atLeader(ctx, (*Node).doDueWork); err != nil {
 			return c.unfinished(err)
 		}
-		if left <= length {
+		if left <= step {
 			return nil
 		}
 	}
@@ -66,48 +73,44 @@ func (c *TestClock) unfinished(reason error) error {
 		oncelog.ErrOutcomeUnknown, c.Now().Format(time.RFC3339), reason.Error())
 }
 
-func (c *TestClock) step(ctx context.Context, d time.Duration) error {
-	// The newest events only start to age with a checkpoint.
-	leader, err := c.atLeader(ctx, (*Node).addCheckpoint)
-	if err != nil {
-		return err
+func (c *TestClock) skip(d time.Duration) {
+	c.skipped.Add(int64(d))
+	for _, n := range c.running() {
+		n.consumers.NoteSkip()
 	}
-	c.skip(leader, d)
-	_, err = c.atLeader(ctx, (*Node).doDueWork)
-	return err
 }
 
 // leaderWork is something that only a leader can do, and that is safe to repeat.
 type leaderWork func(*Node, context.Context) error
 
-// atLeader retries work until one leader has done all of it, and returns that node.
-func (c *TestClock) atLeader(ctx context.Context, work leaderWork) (*Node, error) {
+// atLeader retries work until one leader has done all of it.
+func (c *TestClock) atLeader(ctx context.Context, work leaderWork) error {
 	const maxPause = 50 * time.Millisecond
 	begin := time.Now()
 	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
-		leader, err := c.attempt(ctx, work)
+		err := c.attempt(ctx, work)
 		if err == nil || time.Since(begin) > leaderPatience || !sleep.For(ctx, pause) {
-			return leader, err
+			return err
 		}
 	}
 }
 
-func (c *TestClock) attempt(ctx context.Context, work leaderWork) (*Node, error) {
+func (c *TestClock) attempt(ctx context.Context, work leaderWork) error {
 	leader, term := c.leader()
 	if leader == nil {
-		return nil, errors.New("there is no leader")
+		return errors.New("there is no leader")
 	}
 	// A leader that is cut off would hold the work until its request times out.
 	ctx, cancel := cancelOn(ctx, leader.leaderMoved())
 	defer cancel()
 	if err := work(leader, ctx); err != nil {
-		return nil, err
+		return err
 	}
 	// A node that doesn't lead skips its work without an error.
 	if now, _ := leader.group.Leads(); now != term {
-		return nil, errors.New("the leader has changed")
+		return errors.New("the leader has changed")
 	}
-	return leader, nil
+	return nil
 }
 
 // leader returns the node that leads in the latest term, or nil.
@@ -138,8 +141,14 @@ func (n *Node) addCheckpoint(ctx context.Context) error {
 
 // doDueWork does now what the leader's background work would do within seconds.
 func (n *Node) doDueWork(ctx context.Context) error {
-	// Keys wait for their events and holds, and an era may need a survey before it's dropped.
-	for _, work := range []func(context.Context) error{n.addCheckpoint, n.meters.Expire, n.retention.Work, n.keys.Work, n.keys.Work} {
+	if len(n.meters.Uncounted()) > 0 && len(n.retention.Rules()) > 0 {
+		return errors.New("retention is waiting for a new meter to count its events")
+	}
+	// Keys wait for their holds and events. The background work can cut a round of retention short, and an era may need
+	// a survey before it's dropped, so both get two rounds.
+	for _, work := range []func(context.Context) error{
+		n.addCheckpoint, n.meters.Expire, n.retention.Work, n.retention.Work, n.keys.Work, n.keys.Work,
+	} {
 		if err := work(ctx); err != nil {
 			return err
 		}

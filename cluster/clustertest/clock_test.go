@@ -38,7 +38,7 @@ func onTestClock(t *testing.T, test func(user)) {
 	})
 }
 
-// send returns the status and the body of a response. request is a method, a path and any body, in which NOW is the time.
+// send returns the status and the body of a response. request is a method, a path and any body. NOW stands for the time.
 func (u user) send(request string) string {
 	u.t.Helper()
 	method, rest, _ := strings.Cut(strings.ReplaceAll(request, "NOW", u.Now().Format(time.RFC3339Nano)), " ")
@@ -78,8 +78,8 @@ const (
 
 var useADollar = "POST /publish " + event("usage", "r1", `{"usd":1}`)
 
-// deadline is something that happens some time after its setup. The response to ask matches before until then, and
-// after from then on.
+// deadline is something that happens some time after its setup. before and after are patterns for the response
+// to ask.
 type deadline struct {
 	name          string
 	setup         []string
@@ -149,6 +149,27 @@ func TestNothingHappensEarlyAndEverythingHasHappenedAfterAnAdvance(t *testing.T)
 			})
 		}
 	}
+}
+
+func TestAFailoverDelaysNoDeadline(t *testing.T) {
+	t.Parallel()
+	onTestClock(t, func(u user) {
+		u.do(`PUT /meters/daily {"topics":["usage"],"window":"day","keep":"7d"}`, useADollar)
+		u.AdvanceTo(january15.Add(7 * day))
+		u.Isolate(u.Leader())
+		u.AdvanceTo(january15.Add(8 * day))
+		require.Regexp(u.t, "^410", u.send("GET /meters/daily/totals?at=2030-01-15"))
+	})
+}
+
+func TestAnAdvanceLetsANewMeterCountFirst(t *testing.T) {
+	t.Parallel()
+	onTestClock(t, func(u user) {
+		u.do(`PUT /retention {"topic":"usage","max_age_seconds":3600}`, useADollar, `PUT /meters/calls {"topics":["usage"]}`)
+		u.Advance(time.Hour)
+		require.Empty(u.t, u.Events("usage"))
+		require.Contains(u.t, u.send("GET /meters/calls/totals"), `"count":1`)
+	})
 }
 
 func TestKeysExpireWithTheClock(t *testing.T) {

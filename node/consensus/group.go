@@ -87,9 +87,7 @@ type Group struct {
 	config Config
 	clock  logClock
 	// heardTick is a lower bound for the log's own time, in milliseconds. HearTick sets it.
-	heardTick atomic.Uint64
-	// skipped is the last time of SkipTo.
-	skipped    atomic.Int64
+	heardTick  atomic.Uint64
 	leadership leadership
 	proposals  proposals
 	// busy is what Busy returns, in nanoseconds.
@@ -146,6 +144,8 @@ type Config struct {
 	Successors func() []uuid.UUID
 	// WrapLog returns the log that Raft writes to. Tests use it to inject faults.
 	WrapLog func(*raftlog.Log) raft.LogStore
+	// TestTick, if set, replaces the log's own time with a test clock's.
+	TestTick func() uint64
 }
 
 // Start starts Raft on the log and the store.
@@ -279,15 +279,11 @@ func (g *Group) Propose(command []byte) (any, error) {
 func (g *Group) Busy() time.Duration { return time.Duration(g.busy.Load()) }
 
 // Tick returns the log's own time in milliseconds, for an entry that this node proposes as leader.
-func (g *Group) Tick() uint64 { return uint64(g.Time().Milliseconds()) }
-
-// Time is [Group.Tick] without rounding.
-func (g *Group) Time() time.Duration { return g.clock.time(g.CurrentTerm(), g.knownTime()) }
-
-// SkipTo moves the log's own time ahead to t, in this term and all later ones. Only a test clock calls it.
-func (g *Group) SkipTo(t time.Duration) {
-	g.skipped.Store(int64(t))
-	g.Time() // the clock only continues from t once it's read
+func (g *Group) Tick() uint64 {
+	if g.config.TestTick != nil {
+		return g.config.TestTick()
+	}
+	return uint64(g.clock.time(g.CurrentTerm(), g.knownTime()) / time.Millisecond)
 }
 
 // HearTick records the log's own time, as reported by the leader of a term. If this node becomes
@@ -304,8 +300,7 @@ func (g *Group) HearTick(term, tick uint64) {
 
 // knownTime returns a lower bound for the log's own time.
 func (g *Group) knownTime() time.Duration {
-	recorded := time.Duration(max(g.heardTick.Load(), g.FSM.Tick())) * time.Millisecond
-	return max(recorded, time.Duration(g.skipped.Load()))
+	return time.Duration(max(g.heardTick.Load(), g.FSM.Tick())) * time.Millisecond
 }
 
 // outcomeOf returns an oncelog.ErrNotApplied if Raft's error guarantees that the command isn't in

@@ -49,6 +49,8 @@ type Keeper struct {
 	Self  uuid.UUID
 	// Clock measures the age of events. It's optional, and defaults to time.Now.
 	Clock func() time.Time
+	// TestTick is optional. It returns the log's own time if that follows a test clock.
+	TestTick func() uint64
 
 	// Deprecated: Ask, CatchUp, Knows and Answers are only used if Cluster is nil. They stand in for
 	// its methods Propose, CatchUp, Knows and Answers.
@@ -72,14 +74,12 @@ type Keeper struct {
 	// tick is the state machine's last tick, and seen is when this node saw it.
 	tick uint64
 	seen time.Time
-	// skipped is the last tick of SkipTo.
-	skipped uint64
 	// life ends when Stop is called.
 	life context.Context
 	end  context.CancelFunc
 }
 
-// Start prepares the keeper for use. All exported fields must be set, except deprecated ones.
+// Start prepares the keeper for use. All exported fields must be set, except optional and deprecated ones.
 func (k *Keeper) Start() {
 	if k.Clock == nil {
 		k.Clock = time.Now
@@ -116,10 +116,8 @@ func (k *Keeper) changed(names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	state := k.FSM.Consumers()
-	if state.Tick >= k.skipped { // a node that is behind still applies entries from before the skip
-		k.tick = state.Tick
-		k.seen = time.Now()
-	}
+	k.tick = state.Tick
+	k.seen = time.Now()
 	if names == nil {
 		names = slices.Collect(maps.Keys(k.lines))
 	}
@@ -136,15 +134,10 @@ func (k *Keeper) changed(names []string) {
 	}
 }
 
-// SkipTo reports that a test clock has moved the log's own time to tick. Waiting workers then try again.
-func (k *Keeper) SkipTo(tick uint64) {
+// NoteSkip lets waiting workers try again, because a test clock has moved ahead.
+func (k *Keeper) NoteSkip() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.skipped = tick
-	if tick > k.tick {
-		k.tick = tick
-		k.seen = time.Now()
-	}
 	for _, l := range k.lines {
 		select {
 		case l.skipped <- struct{}{}:
@@ -157,6 +150,9 @@ func (k *Keeper) SkipTo(tick uint64) {
 // that has expired here has also expired there, unless the leader has changed or the log made no
 // progress.
 func (k *Keeper) now() uint64 {
+	if k.TestTick != nil {
+		return k.TestTick()
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.tick + uint64(time.Since(k.seen)/time.Millisecond)

@@ -23,7 +23,7 @@ type Recorder struct {
 	ops []Operation
 }
 
-// NewRecorder starts an empty history. Its clock must be the one by which holds expire.
+// NewRecorder starts an empty history. Holds must expire by the same clock.
 func NewRecorder(clock func() time.Time) *Recorder { return &Recorder{clock: clock, begin: clock()} }
 
 // Operation is a request and its response. A batch is recorded as one operation per event, all with

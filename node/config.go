@@ -192,8 +192,6 @@ type Config struct {
 	// startsEarly skips the wait for calls from related logs. stableTime sets membership.Cluster.StableTime.
 	startsEarly bool
 	stableTime  time.Duration
-	// pace replaces the scale that follows from Timing.
-	pace pace.Scale
 }
 
 func (c Config) withDefaults() Config {
@@ -214,7 +212,6 @@ func (c Config) withDefaults() Config {
 			c.Timing.Lease = min(timing.Lease, c.Timing.Heartbeat)
 		}
 	}
-	c.pace = cmp.Or(c.pace, pace.ScaleOf(c.Timing.Heartbeat))
 	c.KeyCacheBytes = cmp.Or(c.KeyCacheBytes, memory.ForKeys())
 	c.RowCacheBytes = cmp.Or(c.RowCacheBytes, memory.ForRows(c.KeyCacheBytes))
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
@@ -245,6 +242,8 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
+
+func (c Config) paceScale() pace.Scale { return pace.ScaleOf(c.Timing.Heartbeat) }
 
 // ErrConfig means that a configuration is invalid. The error names the setting.
 var ErrConfig = errors.New("bad configuration")

@@ -11,7 +11,7 @@ func (n *Node) newPace() *pace.Watch {
 	probes, reports := rpc.NewClient(n.dialer.DialCalls), rpc.NewClient(n.dialer.DialCalls)
 	n.undo = append(n.undo, probes.Close, reports.Close)
 	return pace.New(pace.Config{
-		Self: n.group.Self, Scale: n.config.pace, Group: n.group, Disk: n.writes, Probes: probes, Reports: reports,
+		Self: n.group.Self, Scale: n.config.paceScale(), Group: n.group, Disk: n.writes, Probes: probes, Reports: reports,
 		MayLead: n.mayLead, Copied: n.copied, NameOf: n.cluster.NameOf,
 		DisableHandover: n.config.DisableSlowHandover, Logger: n.config.Logger,
 	})

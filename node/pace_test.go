@@ -47,7 +47,7 @@ func TestALeaderWithASlowDiskHandsOver(t *testing.T) {
 		view := awaitStatus(t, others[0].Node, func(c oncelog.Cluster) bool {
 			return c.Leader != "" && c.Leader != slow.c.Name && advises("The disk of "+slow.c.Name+" is slow")(c)
 		})
-		require.Less(t, time.Since(begin), 6*slow.config.pace.Round, "three slow rounds, and the time to report them")
+		require.Less(t, time.Since(begin), 6*slow.config.paceScale().Round, "three slow rounds, and the time to report them")
 		require.Equal(t, oncelog.Care, view.Health.Tone)
 		require.Equal(t, oncelog.SlowDisk, view.Nodes[slices.Index(nodes, slow)].Slow.Cause)
 		require.Eventually(t, func() bool { return saysSlow(t, slow.Node) && slow.pace.HasFault() }, time.Minute, 50*time.Millisecond)

@@ -222,6 +222,9 @@ func adviceForNew(f *Frame) string {
 // adviceForFew explains how to add nodes to a cluster of one or two. That's the size of a cluster
 // that was just restored from a backup, or recovered after the other nodes were lost.
 func adviceForFew(f *Frame) string {
+	if slices.ContainsFunc(f.Cluster.Nodes, func(m Member) bool { return m.TestClock }) {
+		return "" // it can have neither backups nor more nodes
+	}
 	if f.Stats.Unique == 0 && f.Cluster.Backup == nil {
 		return "To keep a copy in a bucket, set backup-to."
 	}

@@ -30,7 +30,9 @@ func statusOfTemporaryNode(t *testing.T, flags ...string) string {
 
 func TestOnlyTheCommandLineOfATemporaryNodeStartsATestClock(t *testing.T) {
 	testenv.SkipShort(t)
-	require.Contains(t, statusOfTemporaryNode(t, "--clock", "2001-01-15"), "runs on a test clock, which shows 2001-01-15 00:0")
+	shown := statusOfTemporaryNode(t, "--clock", "2001-01-15")
+	require.Contains(t, shown, "runs on a test clock, which shows 2001-01-15 00:0")
+	require.NotRegexp(t, "--join|backup-to", shown)
 
 	file := filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(file, []byte(`clock = "2030-01-15"`), 0o600))
@@ -53,7 +55,7 @@ func TestOnlyTheCommandLineOfATemporaryNodeStartsATestClock(t *testing.T) {
 	t.Setenv("ONCELOG_TEMPORARY", "true")
 	require.NotContains(t, statusOfTemporaryNode(t), "test clock")
 	n := startCommand(t, serveArgs(t.TempDir())...)
-	shown := do(t, "", "status", "--targets", n.err.Find(t, `n1 serves (http://[0-9.:]+)`)).out
+	shown = do(t, "", "status", "--targets", n.err.Find(t, `n1 serves (http://[0-9.:]+)`)).out
 	require.Contains(t, shown, "n1")
 	require.NotContains(t, shown, "test clock")
 }

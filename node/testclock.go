@@ -132,6 +132,6 @@ func (n *Node) warnOfRealDates(events []oncelog.Event) {
 		"misses the test's allowances and windows; give your service the test clock's time",
 		events[i].Topic, now.Format(time.DateOnly))
 	if c.warning.CompareAndSwap(nil, &warning) {
-		n.config.Logger.Warn(warning)
+		n.config.Logger.Warn("the service under test has the wrong time", "reason", warning)
 	}
 }

@@ -51,7 +51,7 @@ func postTo(t *testing.T, n *Node, path, body string, header http.Header) string
 	if err != nil {
 		return err.Error()
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	text, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
 	return response.Status + " " + string(text)

@@ -51,7 +51,7 @@ func (u user) send(request string) string {
 	}
 	response, err := u.HTTPClient().Do(r)
 	require.NoError(u.t, err)
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	text, err := io.ReadAll(response.Body)
 	require.NoError(u.t, err)
 	return fmt.Sprintf("%d %s", response.StatusCode, text)
@@ -90,39 +90,53 @@ type deadline struct {
 
 var deadlines = []deadline{
 	{
-		"a month closes", []string{createWallet, useADollar}, 17 * day,
+		"a month closes",
+		[]string{createWallet, useADollar},
+		17 * day,
 		"GET /meters/wallet/statement?month=2030-01", `"closed":false`, `"closed":true`,
 	},
 	{
-		"last-month moves", []string{useADollar}, 17 * day,
+		"last-month moves",
+		[]string{useADollar},
+		17 * day,
 		"GET /aggregate?since=last-month&until=this-month", `"count":0`, `"count":1`,
 	},
 	{
-		"empty windows reach the present", []string{useADollar}, 2 * day,
+		"empty windows reach the present",
+		[]string{useADollar},
+		2 * day,
 		"GET /aggregate?since=2030-01-15&window=day&empty=true", `"2030-01-16T[^{]*\]`, `"2030-01-17T[^{]*\]`,
 	},
 	{
 		"an allowance expires",
-		[]string{createWallet, "POST /publish " + event("grant", "trial", `{"usd":5,"expires":"2030-01-29T00:00:00Z"}`)}, 14 * day,
+		[]string{createWallet, "POST /publish " + event("grant", "trial", `{"usd":5,"expires":"2030-01-29T00:00:00Z"}`)},
+		14 * day,
 		"GET /meters/wallet/totals", `"balance":"5"`, `"balance":"0"`,
 	},
 	{
 		"a hold expires",
-		[]string{createWallet, "POST /holds " + event("usage", "r1", `{"usd":1},"holder":"a","ttl":600,"limits":{"wallet":9}`)}, 10 * time.Minute,
+		[]string{createWallet, "POST /holds " + event("usage", "r1", `{"usd":1},"holder":"a","ttl":600,"limits":{"wallet":9}`)},
+		10 * time.Minute,
 		"GET /meters/wallet/totals?held=true&empty=true", `"held":{"usd":"1"`, `"held":{"usd":"0"`,
 	},
 	{"a lease ends", []string{createMailer, useADollar, claimAsA}, time.Hour, claimAsB, `"claim":(0|null)`, `"r1"`},
 	{"a retry is due", []string{createMailer, useADollar, claimAsA, failForADay}, day, claimAsB, `"claim":(0|null)`, `"attempt":2`},
 	{
-		"retention removes an event", []string{`PUT /retention {"topic":"usage","max_age_seconds":7776000}`, useADollar}, 90 * day,
+		"retention removes an event",
+		[]string{`PUT /retention {"topic":"usage","max_age_seconds":7776000}`, useADollar},
+		90 * day,
 		"GET /events?topic=usage", `"r1"`, `^200 \[\s*\]`,
 	},
 	{
-		"a day's window expires", []string{`PUT /meters/daily {"topics":["usage"],"window":"day","keep":"7d"}`, useADollar}, 8 * day,
+		"a day's window expires",
+		[]string{`PUT /meters/daily {"topics":["usage"],"window":"day","keep":"7d"}`, useADollar},
+		8 * day,
 		"GET /meters/daily/totals?at=2030-01-15", `"count":1`, `^410`,
 	},
 	{
-		"a window expires in a new log", []string{`PUT /meters/rate {"topics":["usage"],"window":"minute","keep":"2m"}`, useADollar}, 3 * time.Minute,
+		"a window expires in a new log",
+		[]string{`PUT /meters/rate {"topics":["usage"],"window":"minute","keep":"2m"}`, useADollar},
+		3 * time.Minute,
 		"GET /meters/rate/totals?at=2030-01-15", `"count":1`, `^410`,
 	},
 }

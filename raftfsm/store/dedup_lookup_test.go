@@ -131,7 +131,7 @@ func requireFewReads(t *testing.T, disk *readCounter, stored int) {
 
 	memory := s.Memory()
 	require.False(t, memory.KeyCacheIsShort)
-	require.InDelta(t, 1.5, float64(memory.KeysUsed)/float64(stored), 0.2, "bytes per key")
+	require.InDelta(t, 1.35, float64(memory.KeysUsed)/float64(stored), 0.1, "bytes per key")
 	require.NoError(t, s.Close())
 	require.Zero(t, s.Memory().KeysUsed)
 	require.Zero(t, disk.open.Load())
@@ -139,7 +139,7 @@ func requireFewReads(t *testing.T, disk *readCounter, stored int) {
 
 func TestTooLittleMemoryForKeysCostsOneBlockAndIsReported(t *testing.T) {
 	t.Parallel()
-	const stored, batch, half = 40_000, shortageWindow, 30_000
+	const stored, batch, half = 40_000, shortageWindow, 27_000
 	disk := &readCounter{FS: diskWithKeys(t, stored)}
 	s, err := openUncompared(t, disk, half)
 	require.NoError(t, err)
@@ -223,11 +223,18 @@ func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
 func TestADamagedTableNeverMakesAKeyLookNew(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
+	for parts, budget := range []int64{1, 200, 0} {
+		requireDamageIsNoticed(t, budget, parts)
+	}
+}
+
+func requireDamageIsNoticed(t *testing.T, budget int64, parts int) {
 	const stored = 300
 	intact, retries := diskWithKeys(t, stored), records(numberedEvents(0, stored, 1)...)
-	s, err := openUncompared(t, intact.CrashClone(vfs.CrashCloneCfg{}), 0)
+	s, err := openUncompared(t, intact.CrashClone(vfs.CrashCloneCfg{}), budget)
 	require.NoError(t, err)
 	publish(t, s, numberedEvents(0, 1, 1)...)
+	require.Equal(t, parts, s.keys.Inspect().Tables[0].Parts)
 	path := s.keys.Inspect().Tables[0].Path
 	file, err := intact.Stat(path)
 	require.NoError(t, err)
@@ -235,12 +242,16 @@ func TestADamagedTableNeverMakesAKeyLookNew(t *testing.T) {
 	// The steps are small near the end, where the small parts are.
 	for back := int64(1); back <= file.Size(); back += 10 + back/10 {
 		disk := intact.CrashClone(vfs.CrashCloneCfg{})
-		s, err := openUncompared(t, disk, 0)
+		s, err := openUncompared(t, disk, budget)
 		require.NoError(t, err)
+		if back%2 == 0 { // the damage comes after the table was loaded
+			publish(t, s, numberedEvents(0, 1, 1)...)
+		}
 		flip(t, disk, path, file.Size()-back)
 		step := Step{Records: retries, IDs: new(Range), Outcomes: new([]Outcome)}
-		if err := s.Write(RaftPosition{Index: 3, Term: 1}, []Step{step}, noMeta); err != nil {
+		if err := s.Write(RaftPosition{Index: 4, Term: 1}, []Step{step}, noMeta); err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
+			require.ErrorIs(t, s.checkFailed(), oncelog.ErrCorrupt, "the node must stop")
 			noticed++
 		}
 		require.EqualValues(t, stored, s.LastID(), "%d bytes before the end", back)

@@ -11,6 +11,9 @@
 //  2. A hash table has the newest keys, which include all that aren't on disk yet (recent.go).
 //  3. The tables' filters rule out nearly all new keys. A table is loaded when a lookup first needs it (tables.go).
 //  4. A cache knows the neighbors of old events that are published again in their original order (locality.go).
-//  5. Each remaining key costs one block of 4 KiB, and these reads overlap (table.go). After any error, the finder
+//  5. Each remaining key costs one block of 4 KiB, and these reads overlap (read.go). After any error, the finder
 //     asks Pebble, which has the value or reports the problem (fallback.go).
+//
+// Memory only buys speed. Without its filter, a table costs each key in its range one block. If even its small index
+// (index.go) doesn't fit, reading that index comes first.
 package dedup

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Source is the database in which a [Finder] looks.
@@ -61,14 +60,6 @@ type soughtKey struct {
 type probe struct {
 	soughtKey
 	table *keyTable
-}
-
-// tableRead is a probe with its result.
-type tableRead struct {
-	probe
-	file  vfs.File
-	found Value
-	err   error
 }
 
 // lookupKeys is how many keys are looked up together. Their lines of the filters fit into the CPU's cache.
@@ -217,28 +208,6 @@ func (f *Finder) searchTables(source Source) (err error) {
 		}
 	}
 	return nil
-}
-
-// readTogether sets the results of some reads. It first announces all of them, so the disk works on them at the same
-// time. That takes a fraction of the CPU time of a thread for each.
-func readTogether(reads []tableRead, files *Files, o *overlapper) {
-	for i := range reads {
-		r := &reads[i]
-		if r.table.memory == nil {
-			r.err = errNotLoaded
-			continue
-		}
-		r.file, r.err = files.get(r.table.path)
-		if r.err == nil && len(reads) > 1 {
-			r.table.prefetch(r.file, r.entry.Key)
-		}
-	}
-	// Not every system or file system acts on the announcement.
-	o.run(len(reads), func(i int) {
-		if r := &reads[i]; r.err == nil {
-			r.found, r.err = r.table.find(r.file, r.entry.Key)
-		}
-	})
 }
 
 // useResult fills in the entry of a read. If the read has failed, it asks Pebble.

@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,12 +18,15 @@ import (
 )
 
 // keyTable is one of Pebble's tables that may have dedup keys. With its filter in memory, it rules out most
-// keys without a read. With its index in memory, it finds any key by reading one block.
+// keys without a read. With its index in memory, it finds any key by reading one block. Without either, it
+// reads the index first.
 type keyTable struct {
 	// filter is empty unless it's loaded.
 	filter tableFilter
-	// memory has the filter, followed by the index. It's nil unless the table is loaded.
+	// memory has the filter.
 	memory offheap.Memory
+	// index is nil unless it's loaded. It's in Go's heap, because whole pages would waste much of what it saves.
+	index *blockIndex
 	// idleAt is the value of [keyTables.lookups] from which the table is idle, and gets no memory.
 	idleAt int64
 	// allowed is what the table may load. err is why that has failed since the tables were last listed.
@@ -31,9 +35,15 @@ type keyTable struct {
 	// The sizes are estimates until the table is first loaded.
 	filterBytes, indexBytes int64
 
-	path     string
-	index    colblk.IndexBlockDecoder
-	checksum sstblock.ChecksumType
+	path string
+	// layout is nil until the table is first loaded.
+	layout *tableLayout
+}
+
+// tableLayout describes a table's file.
+type tableLayout struct {
+	filter, index sstblock.Handle
+	checksum      sstblock.ChecksumType
 }
 
 // tableParts is what a table keeps in memory.
@@ -45,10 +55,7 @@ const (
 	indexAndFilter
 )
 
-var (
-	errTableLayout = errors.New("only Pebble can read a table with this layout")
-	errNotLoaded   = errors.New("the table's index isn't in memory")
-)
+var errTableLayout = errors.New("only Pebble can read a table with this layout")
 
 // tableOptions are enough to read a table's layout.
 var tableOptions = pebble.DefaultOptions().MakeReaderOptions()
@@ -58,130 +65,113 @@ var keySchema = colblk.DefaultKeySchema(tableOptions.Comparer, 16)
 
 // allow sets what the table may keep in memory. The next lookup that needs the table loads it.
 func (t *keyTable) allow(parts tableParts) {
-	if parts != t.allowed {
-		t.unload()
-		t.allowed = parts
+	t.allowed = parts
+	if parts < indexAndFilter && t.hasFilter() {
+		t.memory.Free()
+		t.memory, t.filter = nil, tableFilter{}
+	}
+	if parts < onlyIndex {
+		t.index = nil
 	}
 }
 
+func (t *keyTable) unload() { t.allow(noParts) }
+
 func (t *keyTable) needsLoading() bool {
-	return t.memory == nil && t.allowed != noParts && t.err == nil
+	return (t.layout == nil || t.needsIndex() || t.needsFilter()) && t.err == nil
 }
 
-func (t *keyTable) hasFilter() bool { return t.filter.lines != nil }
+func (t *keyTable) needsIndex() bool  { return t.index == nil && t.allowed >= onlyIndex }
+func (t *keyTable) needsFilter() bool { return !t.hasFilter() && t.allowed == indexAndFilter }
+func (t *keyTable) hasFilter() bool   { return t.filter.lines != nil }
 
-// load reads the allowed parts into memory.
+func (t *keyTable) usedBytes() int64 {
+	if t.index == nil {
+		return 0
+	}
+	return t.indexBytes + int64(len(t.memory))
+}
+
+// load reads the layout and the allowed parts, unless they are in memory.
 func (t *keyTable) load(fs vfs.FS) error {
-	file, err := fs.Open(t.path)
+	file, err := fs.Open(t.path, vfs.RandomReadsOption)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	filterAt, indexAt, err := t.readLayout(file)
-	if err != nil {
-		return err
+	if t.layout == nil {
+		if t.layout, err = readLayout(file); err != nil {
+			return err
+		}
+		t.filterBytes = int64(t.layout.filter.Length + sstblock.TrailerLen) // Pebble never compresses a filter
 	}
-	r := blockReaders.Get().(*blockReader)
-	defer blockReaders.Put(r)
-	index, err := r.read(file, indexAt, t.checksum)
-	if err != nil {
-		return err
+	if t.needsIndex() {
+		if t.index, err = t.readIndex(file); err != nil {
+			return err
+		}
+		t.indexBytes = t.index.bytes()
 	}
-	// Pebble never compresses a filter. The index follows it in memory, and must be aligned.
-	t.filterBytes = int64(filterAt.Length+sstblock.TrailerLen+7) &^ 7
-	t.indexBytes = int64(len(index))
-	var start int64
-	if t.allowed == indexAndFilter {
-		start = t.filterBytes
-	}
-	if t.memory, err = offheap.New(int(start + t.indexBytes)); err != nil {
-		return err
-	}
-	copy(t.memory[start:], index)
-	t.index.Init(t.memory[start:])
-	if t.allowed == onlyIndex {
-		return nil
-	}
-	if err := t.loadFilter(file, filterAt); err != nil {
-		t.unload()
-		return err
+	if t.needsFilter() {
+		return t.loadFilter(file)
 	}
 	return nil
 }
 
-// readLayout returns where the filter and the index are, and sets the kind of checksum.
-func (t *keyTable) readLayout(file vfs.File) (filter, index sstblock.Handle, err error) {
+func readLayout(file vfs.File) (*tableLayout, error) {
 	readable, err := sstable.NewSimpleReadable(file)
 	if err != nil {
-		return filter, index, err
+		return nil, err
 	}
 	// The reader owns nothing but the file, which the caller closes.
 	reader, err := sstable.NewReader(context.Background(), readable, tableOptions)
 	if err != nil {
-		return filter, index, err
+		return nil, err
 	}
 	layout, err := reader.Layout()
 	if err != nil {
-		return filter, index, err
+		return nil, err
 	}
 	filter, hasFilter := layout.FilterByName(FilterName)
 	if !hasFilter || len(layout.Index) != 1 || len(layout.ValueBlock) > 0 || !layout.Format.BlockColumnar() {
-		return filter, index, errTableLayout
+		return nil, errTableLayout
 	}
-	t.checksum = reader.BlockReader().ChecksumType()
-	return filter, layout.Index[0], nil
+	return &tableLayout{filter: filter, index: layout.Index[0], checksum: reader.BlockReader().ChecksumType()}, nil
 }
 
-func (t *keyTable) loadFilter(file vfs.File, at sstblock.Handle) error {
-	compression, err := readTableBlock(t.memory, file, at, t.checksum)
+func (t *keyTable) readIndex(file vfs.File) (*blockIndex, error) {
+	r := blockReaders.Get().(*blockReader)
+	defer blockReaders.Put(r)
+	data, err := r.read(file, t.layout.index, t.layout.checksum)
+	if err != nil {
+		return nil, err
+	}
+	return newBlockIndex(data)
+}
+
+func (t *keyTable) loadFilter(file vfs.File) error {
+	memory, err := offheap.New(int(t.filterBytes))
 	if err != nil {
 		return err
 	}
-	filter, ok := parseTableFilter(t.memory[:at.Length])
-	if !ok || compression != sstblock.NoCompressionIndicator {
-		return errTableLayout
+	compression, err := readTableBlock(memory, file, t.layout.filter, t.layout.checksum)
+	filter, ok := parseTableFilter(memory[:t.layout.filter.Length])
+	if err != nil || !ok || compression != sstblock.NoCompressionIndicator {
+		memory.Free()
+		return cmp.Or(err, errTableLayout)
 	}
-	t.filter = filter
+	t.memory, t.filter = memory, filter
 	return nil
 }
 
-func (t *keyTable) unload() {
-	memory := t.memory
-	t.memory = nil
-	t.filter = tableFilter{}
-	t.index = colblk.IndexBlockDecoder{}
-	memory.Free()
-}
-
-// prefetch asks the operating system to start reading the block of a key. The table must be loaded.
-func (t *keyTable) prefetch(file vfs.File, k Key) {
-	key := k.Encode()
-	var index colblk.IndexIter
-	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
-	if !index.SeekGE(key[:]) {
-		return
-	}
-	// This is only a hint, so errors are left to find.
-	at, _ := index.BlockHandleWithProperties()
-	_ = file.Prefetch(int64(at.Offset), int64(at.Length+sstblock.TrailerLen))
-}
-
-// find returns what the table has under a key. The table must be loaded. Several goroutines may call find at the
-// same time.
-func (t *keyTable) find(file vfs.File, k Key) (Value, error) {
+// find returns what the table has under a key. Several goroutines may call find at the same time.
+func (t *keyTable) find(file vfs.File, index *blockIndex, k Key) (Value, error) {
 	r := blockReaders.Get().(*blockReader)
 	defer blockReaders.Put(r)
 	key := k.Encode()
-	var index colblk.IndexIter
-	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
-	// A key beyond the end of its block is rare. Like Pebble, this then tries the next block, so it finds every
-	// key that the store's verification finds.
-	for ok := index.SeekGE(key[:]); ok; ok = index.Next() {
-		at, err := index.BlockHandleWithProperties()
-		if err != nil {
-			return Value{}, err
-		}
-		if err := r.open(file, at.Handle, t.checksum); err != nil {
+	// A key beyond the end of a block is rare. Like Pebble, this then tries the next block, so it finds every
+	// key that the store's verification finds. The index relies on that too.
+	for block := index.search(k); block < index.blocks(); block++ {
+		if err := r.open(file, index.handle(block), t.layout.checksum); err != nil {
 			return Value{}, err
 		}
 		entry := r.it.SeekGE(key[:], 0)

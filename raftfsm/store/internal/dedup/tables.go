@@ -74,18 +74,19 @@ func (l *keyTables) update(fs vfs.FS, dir string, levels [][]pebble.SSTableInfo,
 
 // newKeyTable estimates a table's memory from the size of its file.
 func newKeyTable(path string, level int, size uint64) *keyTable {
-	const bytesPerKey, bytesPerIndexEntry = 36, 20
+	const bytesPerKey = 36
+	blocks := int64(size)/TableBlockBytes + 1
 	return &keyTable{
 		path:        path,
 		filterBytes: int64(size) / bytesPerKey * int64(FilterBits(level)) / 8,
-		indexBytes:  (int64(size)/TableBlockBytes + 1) * bytesPerIndexEntry,
+		indexBytes:  blocks*bytesPerBlock + (blocks/groupBlocks+1)*bytesPerGroup,
 	}
 }
 
-// boundOf rounds a table's bound, which can be any key, to a dedup key. No dedup key of the table is outside
-// of the rounded bounds.
+// boundOf rounds the bound of a table or a block, which can be any key, to a dedup key. None of their dedup keys is
+// outside of the rounded bounds.
 func boundOf(key []byte) Key {
-	if key[0] < Kind {
+	if len(key) == 0 || key[0] < Kind {
 		return Key{}
 	}
 	if key[0] > Kind {
@@ -159,7 +160,7 @@ func (l *keyTables) fit(limit int64) (used, wanted int64) {
 		default:
 			t.allow(noParts)
 		}
-		used += int64(len(t.memory))
+		used += t.usedBytes()
 	}
 	return used, wanted
 }

@@ -198,7 +198,13 @@ func (f *Finder) searchTables(source Source) (err error) {
 	fallback := durableKeys{db: db}
 	defer func() { err = fallback.close(err) }()
 	var reads overlapper
+	left := f.reads
 	for round := range slices.Chunk(f.reads, OverlappingReads) {
+		// While the locality cache is in use, it may save most reads of the next round.
+		if len(left) > len(round) && f.locality.credit == 0 {
+			announceEarly(left[:min(len(left), 2*OverlappingReads)], files)
+		}
+		left = left[len(round):]
 		round = f.searchLocality(round)
 		files.use(func() { readTogether(round, files, &reads) })
 		for _, r := range round {

@@ -203,6 +203,18 @@ func TestALookupOnlyReadsItsOwnTables(t *testing.T) {
 	}
 }
 
+func TestTheDiskHasWorkUntilALookupEnds(t *testing.T) {
+	t.Parallel()
+	disk := &countingFS{FS: vfs.NewMem()}
+	source := newKeysOnly(t, disk, keysOf(10_000, nthKey), 1<<20, TableBlockBytes)
+	f, keys := source.newFinder(t, 4<<10), keysOf(10*OverlappingReads, nthKey)
+	source.lookUp(t, f, keys)
+	*disk = countingFS{FS: disk.FS}
+	source.lookUp(t, f, keys)
+	require.EqualValues(t, len(keys), disk.announced.Load())
+	require.LessOrEqual(t, disk.waits.Load(), 1+disk.reads.Load()-disk.announced.Load())
+}
+
 // The tables are listed again after each flush and compaction. A billion keys take about 9,000.
 func BenchmarkListingTables(b *testing.B) {
 	keys := keysOf(9000, func(i int) Key { return Key{Hi: uint64(i)} }) // in order, like the tables of a level

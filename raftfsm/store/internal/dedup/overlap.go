@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// OverlappingReads is how many reads of one lookup may wait for the disk at the same time.
+	// OverlappingReads is how many reads of one lookup may wait for the disk at the same time. The next round
+	// may already be announced.
 	OverlappingReads = 64
 	// Reading a block, or loading a table, only takes this long if it waits for the disk.
 	slowRead = 500 * time.Microsecond

@@ -13,6 +13,8 @@ type tableRead struct {
 	index *blockIndex
 	found Value
 	err   error
+	// isAnnounced means that the operating system was asked for the block.
+	isAnnounced bool
 }
 
 // readTogether sets the results of some reads. It first announces all of them, so the disk works on them at the same
@@ -35,6 +37,22 @@ func readTogether(reads []tableRead, files *Files, o *overlapper) {
 		}
 		r.file, r.index = nil, nil
 	})
+}
+
+// announceEarly announces the reads in tables that only have an index in memory. There are many of those, and the disk
+// would otherwise run out of work at the end of each round.
+func announceEarly(reads []tableRead, files *Files) {
+	for i := range reads {
+		r := &reads[i]
+		if r.isAnnounced || r.table.hasFilter() || r.table.index == nil || r.entry.isDecided() {
+			continue
+		}
+		files.use(func() {
+			r.open(files)
+			r.announceBlock()
+			r.file, r.index = nil, nil
+		})
+	}
 }
 
 func (r *tableRead) open(files *Files) {
@@ -71,9 +89,10 @@ func readMissingIndexes(reads []tableRead, o *overlapper) {
 func (r *tableRead) needsIndex() bool { return r.index == nil && r.err == nil }
 
 func (r *tableRead) announceBlock() {
-	if r.err != nil {
+	if r.err != nil || r.isAnnounced {
 		return
 	}
+	r.isAnnounced = true
 	if block := r.index.search(r.entry.Key); block < r.index.blocks() {
 		announce(r.file, r.index.handle(block))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -131,6 +132,7 @@ func requireFewReads(t *testing.T, disk *readCounter, stored int) {
 
 	memory := s.Memory()
 	require.False(t, memory.KeyCacheIsShort)
+	require.Zero(t, memory.KeyWait)
 	require.InDelta(t, 1.35, float64(memory.KeysUsed)/float64(stored), 0.1, "bytes per key")
 	require.NoError(t, s.Close())
 	require.Zero(t, s.Memory().KeysUsed)
@@ -173,6 +175,47 @@ func TestAnIdleTopicLeavesItsMemoryToTheOthers(t *testing.T) {
 	publishTo("b", shortageWindow, shortageWindow)
 	require.False(t, s.Memory().KeyCacheIsShort)
 	require.Greater(t, s.Memory().KeysWanted, int64(budget))
+}
+
+func TestWaitsForKeysAreLongOnceTheyTakeHalfOfTheTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const stored, read = 2000, 100 * time.Millisecond
+		var delay atomic.Int64
+		disk := errorfs.Wrap(diskWithKeys(t, stored), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileReadAt {
+				time.Sleep(time.Duration(delay.Load()))
+			}
+			return nil
+		}))
+		s, err := openUncompared(t, disk, 500)
+		require.NoError(t, err)
+		publish(t, s, numberedEvents(stored, shortageWindow, 1)...)
+		_, err = s.Flush() // so that nothing reads in the background
+		require.NoError(t, err)
+		synctest.Wait()
+		delay.Store(int64(read))
+		publishFor := func(total, every time.Duration) {
+			for range total / every {
+				next := time.After(every)
+				publish(t, s, numberedEvents(int(s.LastID()), 1, 1)...)
+				<-next
+			}
+		}
+		publishFor(3*time.Minute, 3*read)
+		require.InEpsilon(t, time.Minute, s.Memory().KeyWait, 0.1)
+		require.True(t, s.Memory().KeyCacheIsShort)
+		require.False(t, s.Memory().KeyWaitIsLong)
+
+		publishFor(time.Minute, read*3/2)
+		require.True(t, s.Memory().KeyWaitIsLong)
+
+		delay.Store(0)
+		time.Sleep(shortageSeconds * time.Second)
+		publish(t, s, numberedEvents(int(s.LastID()), shortageWindow, 1)...)
+		require.True(t, s.Memory().KeyCacheIsShort)
+		require.False(t, s.Memory().KeyWaitIsLong)
+	})
 }
 
 func TestAShortageIsReportedForAWhile(t *testing.T) {

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,7 +20,8 @@ func (s *Store) newKeyFinder() dedup.Finder {
 			s.memory.keysUsed.Store(used)
 			s.memory.keysWanted.Store(wanted)
 		},
-		OnLookups: func(keys, extraReads int) {
+		OnLookups: func(keys, extraReads int, extraTime time.Duration) {
+			s.memory.keyWaits.add(extraTime)
 			s.memory.keys.addReads(extraReads)
 			s.memory.keys.addLookups(keys)
 		},

@@ -12,6 +12,10 @@ type Memory struct {
 	KeysUsed, KeysWanted int64
 	// Each of these is set if the option of that name is so small that recent writes were slower.
 	KeyCacheIsShort, RowCacheIsShort, FilterIsShort bool
+	// KeyWait is how long writes have waited for reads that a larger key cache would have saved.
+	KeyWait time.Duration
+	// KeyWaitIsLong is set if the key cache is short, and such reads have recently taken half of a minute.
+	KeyWaitIsLong bool
 }
 
 // Memory returns the state of the store's memory. It's cheap.
@@ -23,6 +27,8 @@ func (s *Store) Memory() Memory {
 		KeyCacheIsShort: m.keys.isCurrent(),
 		RowCacheIsShort: m.rowCache.isCurrent(),
 		FilterIsShort:   m.rowFilter.isCurrent(),
+		KeyWait:         time.Duration(m.keyWaits.total.Load()),
+		KeyWaitIsLong:   m.keys.isCurrent() && m.keyWaits.areLong(),
 	}
 }
 
@@ -30,6 +36,33 @@ func (s *Store) Memory() Memory {
 type memoryGauges struct {
 	keysUsed, keysWanted      atomic.Int64
 	keys, rowCache, rowFilter shortage
+	keyWaits                  waits
+}
+
+// waits notices if writes wait for half of a minute. Store.meteringMu guards the fields that aren't atomic.
+type waits struct {
+	// minute is the minute of the last wait, counted from 1970, and inMinute is the sum of its waits.
+	minute   int64
+	inMinute time.Duration
+	// total is in nanoseconds. until is like [shortage.until].
+	total, until atomic.Int64
+}
+
+func (w *waits) areLong() bool { return unixTime() < w.until.Load() }
+
+func (w *waits) add(wait time.Duration) {
+	if wait == 0 {
+		return
+	}
+	w.total.Add(int64(wait))
+	now := unixTime()
+	if now/60 != w.minute {
+		w.minute, w.inMinute = now/60, 0
+	}
+	w.inMinute += wait
+	if w.inMinute >= time.Minute/2 {
+		w.until.Store(now + shortageSeconds)
+	}
 }
 
 // shortage notices if many lookups read a table only because some memory is full. Store.meteringMu guards the

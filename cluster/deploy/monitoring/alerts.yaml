@@ -339,7 +339,10 @@ groups:
           do: Run "iostat -x 1" there. Either another program uses the disk, or the disk is too slow.
           runbook: troubleshooting.md#the-cluster-is-slow
       - alert: OncelogMemoryShort
-        expr: oncelog_store_memory_short == 1
+        # A small key cache only matters if its reads take half of the time. Nodes before 0.11.0 don't report that.
+        expr: >-
+          oncelog_store_memory_short == 1 unless (oncelog_store_memory_short{setting="key-cache-mib"}
+          and ignoring (setting) rate(oncelog_store_key_cache_wait_seconds_total[10m]) < 0.5)
         for: 1h
         labels: { severity: ticket }
         annotations:

@@ -28,6 +28,20 @@ tests:
       - eval_time: 2h
         alertname: OncelogMemoryShort
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, setting: key-cache-mib }, exp_annotations: { summary: 'n1 is slower because key-cache-mib is too small', do: 'Run "oncelog status", raise the setting, and restart the nodes one at a time.', runbook: large-logs.md#if-memory-is-short } }]
+  # The keys' reads take two thirds of one node's time, and a third of another's, whose rows don't fit either.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_store_memory_short{job="o",instance="n1",setting="key-cache-mib"}', values: '1x80' }
+      - { series: 'oncelog_store_key_cache_wait_seconds_total{job="o",instance="n1"}', values: '0+40x80' }
+      - { series: 'oncelog_store_memory_short{job="o",instance="n2",setting="key-cache-mib"}', values: '1x80' }
+      - { series: 'oncelog_store_memory_short{job="o",instance="n2",setting="row-cache-mib"}', values: '1x80' }
+      - { series: 'oncelog_store_key_cache_wait_seconds_total{job="o",instance="n2"}', values: '0+20x80' }
+    alert_rule_test:
+      - eval_time: 80m
+        alertname: OncelogMemoryShort
+        exp_alerts:
+          - { exp_labels: { severity: ticket, job: o, instance: n1, setting: key-cache-mib }, exp_annotations: { summary: 'n1 is slower because key-cache-mib is too small', do: 'Run "oncelog status", raise the setting, and restart the nodes one at a time.', runbook: large-logs.md#if-memory-is-short } }
+          - { exp_labels: { severity: ticket, job: o, instance: n2, setting: row-cache-mib }, exp_annotations: { summary: 'n2 is slower because row-cache-mib is too small', do: 'Run "oncelog status", raise the setting, and restart the nodes one at a time.', runbook: large-logs.md#if-memory-is-short } }
   # Two nodes have seen conflicts in one topic. The alert ends when they stop reporting it.
   - interval: 1m
     input_series:

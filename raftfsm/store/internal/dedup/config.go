@@ -1,6 +1,10 @@
 package dedup
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
 
 // Config configures a [Finder]. All fields are required.
 type Config struct {
@@ -11,8 +15,8 @@ type Config struct {
 	Sizes      Sizes
 	// OnMemory receives how much of CacheBytes is in use, and how much it would take for all keys.
 	OnMemory func(used, wanted int64)
-	// OnLookups receives how many keys were looked up, and how many of their reads more memory would have saved.
-	OnLookups func(keys, extraReads int)
+	// OnLookups receives how many keys were looked up, and the reads and the time that more memory would have saved.
+	OnLookups func(keys, extraReads int, extraTime time.Duration)
 }
 
 // Sizes decide in which step a key is found. Tests make them small.

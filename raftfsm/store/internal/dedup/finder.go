@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -44,8 +45,8 @@ type Finder struct {
 	probes              []probe
 	reads               []tableRead
 	neighbors           []Entry
-	// extraReads counts the reads that more memory would have saved, until they are reported.
-	extraReads int
+	// doneReads counts the reads of searchTables, of which more memory would have saved extraReads.
+	doneReads, extraReads int
 	// prefetched only keeps the compiler from dropping the reads that fill the CPU's cache.
 	prefetched byte
 }
@@ -80,12 +81,12 @@ func (f *Finder) LookUp(source Source, entries []*Entry) error {
 		f.reads = f.reads[:0]
 		f.searchFilters(f.tables.young, f.soughtYoung)
 		f.searchFilters(f.tables.old, f.sought)
-		if err := f.searchTables(source); err != nil {
+		extraTime, err := f.timeTables(source)
+		if err != nil {
 			return err
 		}
 		f.tables.lookups += int64(len(some))
-		f.config.OnLookups(len(some), f.extraReads)
-		f.extraReads = 0
+		f.config.OnLookups(len(some), f.extraReads, extraTime)
 	}
 	return nil
 }
@@ -191,6 +192,22 @@ func (f *Finder) loadTables() {
 	f.fitTables() // their sizes were only estimates
 }
 
+// timeTables calls searchTables, and returns the extra reads' share of its time. Reads overlap, so the sum of their
+// own times would say little.
+//
+//nolint:forbidigo // only a warning and a metric depend on the clock
+func (f *Finder) timeTables(source Source) (time.Duration, error) {
+	f.doneReads, f.extraReads = 0, 0
+	if len(f.reads) == 0 {
+		return 0, nil
+	}
+	began := time.Now()
+	if err := f.searchTables(source); err != nil || f.extraReads == 0 {
+		return 0, err
+	}
+	return time.Since(began) * time.Duration(f.extraReads) / time.Duration(f.doneReads), nil
+}
+
 // searchTables does the reads, and fills in the entries of the keys that they find. It works in rounds, because
 // what one round adds to the locality cache can save the reads of the next.
 func (f *Finder) searchTables(source Source) (err error) {
@@ -206,6 +223,7 @@ func (f *Finder) searchTables(source Source) (err error) {
 		}
 		left = left[len(round):]
 		round = f.searchLocality(round)
+		f.doneReads += len(round)
 		files.use(func() { readTogether(round, files, &reads) })
 		for _, r := range round {
 			if err := f.useResult(source, r, &fallback); err != nil {

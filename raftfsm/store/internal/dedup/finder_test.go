@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -60,7 +61,7 @@ func (k keysOnly) newFinder(tb testing.TB, cacheBytes int64) *Finder {
 	f := NewFinder(Config{
 		FS: k.files, CacheBytes: cacheBytes, Sizes: DefaultSizes(64 << 10),
 		OnMemory:  func(used, _ int64) { require.LessOrEqual(tb, used, cacheBytes) },
-		OnLookups: func(int, int) {},
+		OnLookups: func(int, int, time.Duration) {},
 	})
 	tb.Cleanup(f.Clear)
 	return &f

@@ -109,9 +109,11 @@ func (p plan) configure(c *node.Config, random *rand.Rand) {
 	if p.sendsCopies {
 		c.CatchUpBytes = -1
 	}
+	// One node only has room for a few indexes of keys, and one for none.
+	c.KeyCacheBytes = map[string]int64{"n2": 300, "n3": 1}[c.Name]
 	if p.mixesSettings {
 		c.RaftProfile = oneOf(random, node.RaftFast, node.RaftDefault, node.RaftSlow)
-		c.KeyCacheBytes = oneOf[int64](random, 0, 8<<10, 1<<10)
+		c.KeyCacheBytes = oneOf[int64](random, 0, 300, 1)
 		c.DisableJournal = random.IntN(2) == 0
 	}
 }

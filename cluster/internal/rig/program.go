@@ -99,7 +99,7 @@ func beNode(args []string) int {
 		invariant.CompareKeys = true
 		invariant.TinyKeys = true
 		// One node has enough memory, one lacks filters, and one soon lacks indexes too.
-		c.KeyCacheBytes = map[string]int64{"n2": 8 << 10, "n3": 1 << 10}[c.Name]
+		c.KeyCacheBytes = map[string]int64{"n2": 8 << 10, "n3": 300}[c.Name]
 		if c.Name == ForgetfulNode {
 			c.CatchUpBytes = 1
 		}

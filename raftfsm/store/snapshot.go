@@ -32,8 +32,7 @@ type Checkpoint struct {
 	size  int64
 }
 
-// Checkpoint flushes the store and creates a checkpoint of it. The cost doesn't depend on the
-// number of events.
+// Checkpoint flushes the store and creates a checkpoint of it. It links each table, and copies none.
 func (s *Store) Checkpoint() (_ *Checkpoint, err error) {
 	// Purged is read before the files are linked. A purge that ends in between must not count for this
 	// copy, which may still have the erased events.

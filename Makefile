@@ -320,6 +320,11 @@ large: ## fill one node with EVENTS (20 million), and compare it with a young lo
 	ONCELOG_EVENTS=$(EVENTS) ONCELOG_LARGE_DIR=$(abspath $(KEEP)) ONCELOG_RETAIN=$(RETAIN) \
 		go test -tags long ./cluster/benchmarks -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
 
+.PHONY: keys
+keys: ## one node with KEYS (20 million) keys in a Docker container with 1 GiB, under load for LOAD (60) seconds; MIB=4 sets its key cache
+	ONCELOG_KEYS=$(KEYS) ONCELOG_LOAD_SECONDS=$(LOAD) ONCELOG_KEYS_MIB=$(MIB) \
+		go test -vet=off -tags long ./cluster/benchmarks -run '^$$' -bench '^BenchmarkManyKeys$$' -benchtime 1x -v -timeout 0
+
 .PHONY: copy
 copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, and under load; some with ONLY=Faults
 	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster/benchmarks -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0

@@ -50,7 +50,7 @@ func TestFileNamesTellHelpersBenchmarksAndLongTestsApart(t *testing.T) {
 		require.NotEmpty(t, more, dir)
 		files = append(files, more...)
 	}
-	helper := regexp.MustCompile(`^(scenarios/helper_|nemesis/(faults_|clients_|traffic_|nemesis_|simulation_\w+_test))`)
+	helper := regexp.MustCompile(`^((scenarios|benchmarks)/helper_|nemesis/(faults_|clients_|traffic_|nemesis_|simulation_\w+_test))`)
 	for _, file := range files {
 		source := sourceOf(t, file)
 		if strings.HasPrefix(source, "// Package ") {
@@ -59,7 +59,7 @@ func TestFileNamesTellHelpersBenchmarksAndLongTestsApart(t *testing.T) {
 		tests := strings.Contains(source, "\nfunc Test") || strings.Contains(source, "\nfunc Example")
 		benchmarks := strings.Contains(source, "\nfunc Benchmark")
 		long := tests && !benchmarks && strings.HasPrefix(source, "//go:build long")
-		assert.Equal(t, benchmarks, filepath.Dir(file) == "benchmarks", "%s: benchmarks have their own folder", file)
+		assert.Equal(t, benchmarks, filepath.Dir(file) == "benchmarks" && !helper.MatchString(file), "%s: benchmarks have their own folder", file)
 		assert.Equal(t, !tests && !benchmarks, helper.MatchString(file), "%s: %s marks the files without tests", file, helper)
 		assert.Equal(t, long, strings.Contains(file, "_long_"), "%s: _long marks the files with long tests", file)
 	}

@@ -27,7 +27,10 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	newClient, service, trialTest, tests, holdTest := code[0], code[1], code[2], code[3]+code[5], code[4]
 	require.Equal(t, readFile(t, repository, "docs/examples/billing/trial_test.go"), trialTest)
 	commands := codeBlocks(guide, "sh")
-	getClient, runShop, getClustertest := commands[0], commands[1], commands[2]
+	getClient, runShop, getClustertest := commands[0], commands[1], commands[3]
+	// Offline, Go can't look up the latest version.
+	version := regexp.MustCompile(`testify (v\S+)`).FindStringSubmatch(readFile(t, repository, "go.mod"))[1]
+	getClustertest = strings.Replace(getClustertest, "testify/require", "testify/require@"+version, 1)
 	// The new modules stay offline, so this fetches what they need, unless Go already has it.
 	runScript(t, repository, "go mod graph >/dev/null; go list -test -deps . ./httpapi/client ./docs/examples/embedded >/dev/null")
 

@@ -73,7 +73,7 @@ func TestAnExpiredWindowNeverLooksEmptyOrWhole(t *testing.T) {
 		"at=2026-03-10T11:40Z&window=hour", "at=now&window=day", "until=2026-03-10T12:00Z&window=hour",
 		"since=2026-03-10T11:40Z&window=hour",
 	} {
-		c.want("GET /meters/rate/totals?"+query, "", 410, `"code":"expired"`, "doesn't keep its windows before 2026-03-1")
+		c.want("GET /meters/rate/totals?"+query, "", 410, `"code":"expired"`, "no longer has its windows before 2026-03-1")
 	}
 	const warning = `"warnings":[{"code":"expired","parameter":"since","value":"`
 	c.want("GET /meters/rate/totals", "", 200, `"count":2,`, warning+"2026-03-10T11:1")

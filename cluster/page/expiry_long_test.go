@@ -46,5 +46,5 @@ func TestPageShowsTheWindowsThatAMeterKeeps(t *testing.T) {
 	show("odd", 4)
 	show("long", 5)
 	page.Value(`location.hash = '#meters?name=rpm&range=2020-01-01'`)
-	page.Await(browsertest.Text("#meters-error"), `.*doesn't keep its windows before.*`)
+	page.Await(browsertest.Text("#meters-error"), `.*no longer has its windows before.*`)
 }

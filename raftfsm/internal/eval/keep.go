@@ -51,7 +51,7 @@ func (s *Selection) StartAt(oldest int64) (warnings []oncelog.Warning, err error
 		s.First = first
 		return nil, nil
 	case s.namesFirst || first > s.Last:
-		return nil, fmt.Errorf("%w: the meter doesn't keep its windows before %s in full; "+
+		return nil, fmt.Errorf("%w: the meter no longer has its windows before %s in full; "+
 			"select later ones, or use /aggregate or oncelog aggregate", oncelog.ErrExpired, from.Format(time.RFC3339Nano))
 	}
 	s.First = first

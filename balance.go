@@ -40,6 +40,20 @@ type Allowance struct {
 	Overage string `json:"overage"`
 	// Valid means that the period contains [MeterQuery.At].
 	Valid bool `json:"valid"`
+	// Usage is nil without [MeterQuery.Usage], and for a period so old that the balance may have dropped its payments.
+	Usage *PeriodUsage `json:"usage,omitzero"`
+}
+
+// PeriodUsage is what a group has used within the period of an [Allowance], whatever paid for it. Matched refunds are
+// subtracted, and unmatched ones are ignored. It has the JSON format of the API.
+type PeriodUsage struct {
+	// Total is what the allowance itself, other allowances and the credit have paid.
+	Total        string `json:"total"`
+	PaidByOthers string `json:"paid_by_others"`
+	PaidByCredit string `json:"paid_by_credit"`
+	// Unassigned is usage that may lie on either side of the period's start or end, as after a late grant. At most
+	// this much is missing from Total.
+	Unassigned string `json:"unassigned"`
 }
 
 // StatementQuery selects a month and groups of a balance. The zero StatementQuery selects all groups in the

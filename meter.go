@@ -251,6 +251,8 @@ type MeterQuery struct {
 	Distinct []string
 	// Also adds the values of [Meter.Also] to each row. [Meter.AggregationFor] lists the functions of a row's Values.
 	Also bool
+	// Usage sets [Allowance.Usage]. Where must name one group of a balance that has statements.
+	Usage bool
 }
 
 // Regroups reports whether the query chooses its own groups, instead of reading those of the meter.

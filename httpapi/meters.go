@@ -198,7 +198,7 @@ func explainMeterParameters(r *http.Request, err error) error {
 		}
 	}
 	return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, by, distinct, also, "+
-		"top, format and consistency; try /aggregate", err)
+		"usage, top, format and consistency; try /aggregate", err)
 }
 
 // meterTotals handles GET /meters/{name}/totals.
@@ -207,7 +207,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "by", "distinct",
-		"also", "top", "format", "consistency")
+		"also", "usage", "top", "format", "consistency")
 	if err != nil {
 		return explainMeterParameters(r, err)
 	}
@@ -227,6 +227,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 			return oncelog.MeterQuery{}, err
 		}
 		q, err := p.meterQuery(zone)
+		if q.Usage && format.media == mediaCSV {
+			return q, badRequest("CSV has no allowances, so it can't show their usage; use format=json")
+		}
 		a, isBalance = m.AggregationFor(&q), m.IsBalance()
 		return q, err
 	}
@@ -298,6 +301,9 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 		return q, err
 	}
 	if err := p.flag("also", &q.Also); err != nil {
+		return q, err
+	}
+	if err := p.flag("usage", &q.Usage); err != nil {
 		return q, err
 	}
 	var grouped bool

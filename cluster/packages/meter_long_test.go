@@ -65,6 +65,8 @@ func TestARebuiltBalanceHasAStatementAndAHistory(t *testing.T) {
 		s.log.call("meter_history", s.name, with{"where": where, "order": "-id", "limit": 2}).returns(`{"more":true,"lines":[
 			{"kind":"refund","amount":"-0.1","paid_by_credit":"-0.1","credit":"-4.9"},
 			{"kind":"usage","paid_by_credit":"5","paid_by_allowances":"20","balance":"0"}]}`)
+		s.log.call("meter_totals", s.name, with{"where": where, "usage": true}).
+			returns(`{"rows":[{"allowances":[{"usage":{"total":"24.9","paid_by_others":"0","paid_by_credit":"4.9","unassigned":"0"}}]}]}`)
 		s.log.call("meter_history", s.name).fails("Invalid", "one group")
 	})
 }

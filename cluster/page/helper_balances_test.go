@@ -20,7 +20,8 @@ func showBalances(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	const name = "sample-wallet"
 	defer func() { require.NoError(t, n.Client().RemoveMeter(t.Context(), name)) }()
 	read := func(customer string) *oncelog.Balance {
-		totals, err := n.Client().MeterTotals(t.Context(), name, oncelog.MeterQuery{Where: []string{"customer=" + customer}}, oncelog.Linearizable)
+		q := oncelog.MeterQuery{Where: []string{"customer=" + customer}, Usage: true}
+		totals, err := n.Client().MeterTotals(t.Context(), name, q, oncelog.Linearizable)
 		require.NoError(t, err)
 		return totals.Rows[0].Balance
 	}
@@ -34,6 +35,11 @@ func showBalances(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	page.Await(figures, "(?s)"+regexp.QuoteMeta(fmt.Sprintf("Balance|%s\nCredit|%s\nHeld|0.5\n", acme.Amount, acme.Credit))+".*")
 	require.Equal(t, fmt.Sprint(len(acme.Allowances)), page.Value(`document.querySelectorAll('.usage-bar').length`))
 	picture(page, "balance")
+	shown := page.Value(`[...document.querySelectorAll('.period-usage')].map((p) => p.textContent).join()`)
+	for _, a := range acme.Allowances {
+		require.Contains(t, shown, "Usage in this period: "+a.Usage.Total)
+	}
+	require.Contains(t, shown, "paid by other allowances")
 	require.Equal(t, "All usage in this period", page.Value(`document.querySelector('.allowances a').textContent`))
 	page.ClickOn(".allowances li:nth-child(2) a") // the year 9999
 	awaitAnswer(page, "sum=cost")

@@ -71,6 +71,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "add empty windows", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "held"`):
 		return &outdatedError{t, "show what is held", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "usage"`):
+		return &outdatedError{t, "show a period's usage", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "grouped"`):
 		return &outdatedError{t, "add up a meter's groups", answer}
 	case p.Status == http.StatusBadRequest && unknownRegrouping.MatchString(p.Detail):

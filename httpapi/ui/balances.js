@@ -74,7 +74,20 @@ function rangeOf({ starts, expires }) {
 
 export const timeText = (time) => time.replace('T00:00:00Z', '').replace('T', ' ').replace('Z', '');
 
-function allowance({ starts, expires, granted, used, left, overage, valid }, links) {
+// usageText describes a period's usage and what else has paid for it.
+function usageText({ total, paid_by_others: others, paid_by_credit: credit, unassigned }) {
+  const payers = [
+    others !== '0' && `${withCommas(others)} paid by other allowances`,
+    credit !== '0' && `${withCommas(credit)} paid by credit`,
+  ].filter(Boolean);
+  return [
+    `Usage in this period: ${withCommas(total)}`,
+    payers.length && `including ${payers.join(' and ')}`,
+    unassigned !== '0' && `plus up to ${withCommas(unassigned)} that was stored before the grant`,
+  ].filter(Boolean).join(', ');
+}
+
+function allowance({ starts, expires, granted, used, left, overage, valid, usage }, links) {
   const period = `${starts ? `${timeText(starts)} to` : 'Until'} ${timeText(expires)} UTC`;
   const isOver = !valid && Date.parse(expires) <= Date.now();
   // Only the bar is rounded. After a downgrade, more can be used than granted.
@@ -85,5 +98,6 @@ function allowance({ starts, expires, granted, used, left, overage, valid }, lin
     h('p', {},
       h('span', {}, `${withCommas(used)} of ${withCommas(granted)} used, ${withCommas(left)} ${isOver ? 'unused' : 'left'}`,
         overage !== '0' && `, ${withCommas(overage)} overage`),
-      h('span', { class: 'links' }, links)));
+      h('span', { class: 'links' }, links)),
+    usage && h('p', { class: 'period-usage' }, usageText(usage)));
 }

@@ -171,9 +171,11 @@ async function showStatement(meter, where, month, top, signal) {
 
 // readTotals also finds a row that has only holds, if one group is selected. Such a row counts as empty.
 // Only one window is searched for it, because a single wrong timestamp can cause millions of empty ones.
-async function readTotals({ name, window }, isOneGroup, params, signal) {
+async function readTotals({ name, window, statements }, isOneGroup, params, signal) {
   const read = (changes) => get(`meters/${name}/totals`, { ...params, ...changes }, signal);
   if (!isOneGroup || !params.held) return read();
+  // Behind a load balancer, the request may reach an earlier version, which rejects the parameter usage.
+  if (statements) return read({ empty: true, usage: true }).catch(() => read({ empty: true }));
   if (!window || params.at) return read({ empty: true });
   const present = { since: undefined, at: new Date().toISOString(), empty: true };
   const [all, { rows: [current] }] = await Promise.all([read(), read(present)]);

@@ -51,7 +51,7 @@ func (r *Runner) RunMeter(
 			fold.AddBalance(group, b.Room(query.Amount{}, selection.At), b.Credit)
 		}
 		if selection.ListsAllowances() {
-			result.SetAllowances(group, describeAllowances(row.Balance, selection.At))
+			result.SetAllowances(group, describeAllowances(&row, selection))
 		}
 		return added()
 	}
@@ -134,12 +134,17 @@ func pinnedWarnings(m *meter.Meter, selection *query.Selection, row *meter.Row) 
 	}}
 }
 
-func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance) {
-	for _, a := range b.Allowances {
-		all = append(all, oncelog.Allowance{
-			Starts: a.Starts, Expires: a.Expires, Valid: a.Contains(at),
+func describeAllowances(row *meter.Row, selection *query.Selection) (all []oncelog.Allowance) {
+	for _, a := range row.Balance.Allowances {
+		described := oncelog.Allowance{
+			Starts: a.Starts, Expires: a.Expires, Valid: a.Contains(selection.At),
 			Granted: a.Granted.String(), Used: a.Used.String(), Left: a.Left().String(), Overage: a.Overage.String(),
-		})
+		}
+		mayBeIncomplete := row.HasDroppedSpans && a.Starts.Before(row.Account.DroppedBefore())
+		if selection.Usage && !mayBeIncomplete {
+			described.Usage = new(row.Account.UsageIn(a.Period))
+		}
+		all = append(all, described)
 	}
 	return all
 }

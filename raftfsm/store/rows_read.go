@@ -256,6 +256,12 @@ func visitRows(
 		if m.Statements {
 			row.Account = &balance.Account
 		}
+		if selection.Usage && m.Statements {
+			row.HasDroppedSpans, err = archive.fetchForUsage(balance, it.Key(), row.Total)
+			if err != nil {
+				return err
+			}
+		}
 		if err := visit(window, group, row); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -35,6 +36,18 @@ func (r *archiveReader) fetchForCharge(b *openBalance, row []byte, at time.Time)
 		return err
 	}
 	return r.fetchSpansAt(b, row, at)
+}
+
+// fetchForUsage adds all archived spans, and reports whether any were dropped, given the row's total.
+func (r *archiveReader) fetchForUsage(b *openBalance, row []byte, total eval.Amount) (hasDropped bool, err error) {
+	if err := r.fetchSpans(b, row, time.Time{}, meter.MaxPayments, anyPeriod); err != nil {
+		return false, err
+	}
+	unmatched, err := r.unmatchedInClosedMonths(row)
+	if err != nil {
+		return false, err
+	}
+	return b.HasDroppedSpans(total, unmatched.Plus(b.Current.Unmatched)), nil
 }
 
 // lastExpired returns the period of the last archived allowance that has expired at a time, or the zero period.

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // monthBytes is the length of the month at the end of a [monthKey].
@@ -34,6 +35,26 @@ func (b *openBalance) writeMonths(batch *pebble.Batch, row []byte) (added uint64
 		}
 	}
 	return added, nil
+}
+
+// unmatchedInClosedMonths adds up the unmatched refunds of a row's closed months.
+func (r *archiveReader) unmatchedInClosedMonths(row []byte) (sum eval.Amount, err error) {
+	keys := prefixRange(kindMonth, row[1:])
+	if err := r.bound(keys.Start, keys.End); err != nil {
+		return sum, err
+	}
+	for ok := r.it.First(); ok; ok = r.it.NextPrefix() {
+		value, err := r.it.ValueAndErr()
+		if err != nil {
+			return sum, view.ReadError(err)
+		}
+		figures, err := meter.ParseFigures(0, value)
+		if err != nil {
+			return sum, err
+		}
+		sum = sum.Plus(figures.Unmatched)
+	}
+	return sum, view.ReadError(r.it.Error())
 }
 
 // ReadMonth calls visit with a month's figures for each selected group of a balance with statements, in no

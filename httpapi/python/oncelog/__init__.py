@@ -23,7 +23,7 @@ from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
 )
 from ._thresholds import Notice, Thresholds
-from ._types import Allowance, Row
+from ._types import Allowance, PeriodUsage, Row
 from ._version import __version__
 
 __all__ = [
@@ -46,6 +46,7 @@ __all__ = [
     "OverLimit",
     "PartialHistory",
     "PartialHistoryLine",
+    "PeriodUsage",
     "Receipt",
     "Row",
     "Statement",

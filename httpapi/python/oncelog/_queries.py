@@ -12,7 +12,7 @@ import httpx
 
 from ._errors import Invalid
 from ._events import Event, copy, encode
-from ._json import loads
+from ._json import decimals, loads
 from ._nodes import Nodes, Request
 from ._queue import Call
 from ._types import Names, Row, Where
@@ -60,6 +60,8 @@ def _read_totals(response: httpx.Response) -> Totals:
         for allowance in row.get("allowances", ()):
             allowance.update({name: Decimal(allowance[name]) for name in ("granted", "used", "left", "overage")})
             allowance.setdefault("starts", None)
+            if "usage" in allowance:
+                allowance["usage"] = decimals(allowance["usage"])
     return result
 
 

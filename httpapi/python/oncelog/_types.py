@@ -45,6 +45,7 @@ class MeterQuery(_TotalsQuery, total=False):
     at: Time | None
     held: bool
     also: bool
+    usage: bool
     grouped: bool
     by: Names | None
     distinct: Names | None
@@ -92,7 +93,20 @@ class ConsumerSettings(TypedDict, total=False):
     max_attempts: int
 
 
-class Allowance(TypedDict):
+class PeriodUsage(TypedDict):
+    """What was used within an allowance's period, whatever paid for it."""
+
+    total: Decimal
+    paid_by_others: Decimal
+    paid_by_credit: Decimal
+    unassigned: Decimal  # At most this much is missing from the total, as after a late grant.
+
+
+class _WithUsage(TypedDict, total=False):
+    usage: PeriodUsage  # with usage=True, unless the period's payments may have been dropped
+
+
+class Allowance(_WithUsage):
     """A part of a balance that expires. The times are text, so a grant can repeat them exactly."""
 
     starts: str | None

@@ -133,16 +133,21 @@ func selectAccounts(m *meter.State, where []string) (query.Selection, error) {
 			"and histories; read its totals instead", oncelog.ErrInvalidQuery, m.Name)
 	}
 	if !m.Statements {
-		var caveat string
-		if m.IsRevised() {
-			caveat = " (the amounts can differ, because that reads all events with the last revision)"
-		}
-		return query.Selection{}, fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no "+
-			"statements or histories; once all nodes are upgraded, build a new one from its events%s: %s",
-			oncelog.ErrRefused, m.Name, caveat, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
+		return query.Selection{}, lacksStatements(m, "statements or histories")
 	}
 	if err := checkReady(m); err != nil {
 		return query.Selection{}, err
 	}
 	return m.Plan.Select(&oncelog.MeterQuery{Where: where})
+}
+
+// lacksStatements returns the error for a read that a balance without [meter.Meter.Statements] can't serve.
+func lacksStatements(m *meter.State, wanted string) error {
+	var caveat string
+	if m.IsRevised() {
+		caveat = " (the amounts can differ, because that reads all events with the last revision)"
+	}
+	return fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no %s; "+
+		"once all nodes are upgraded, build a new one from its events%s: %s",
+		oncelog.ErrRefused, m.Name, wanted, caveat, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
 }

@@ -44,6 +44,9 @@ func (s *Service) readMeter(
 	if err != nil {
 		return err
 	}
+	if err := checkUsage(m, &selection); err != nil {
+		return err
+	}
 	if err := checkReady(m); err != nil {
 		return err
 	}
@@ -111,6 +114,24 @@ func noHistoryWarning(at time.Time) oncelog.Warning {
 		Detail: "only selects the valid allowances, and all amounts are the current ones; " +
 			"for earlier amounts, read the meter's statement or history",
 	}
+}
+
+// checkUsage rejects a read that asks for the usage of periods, but would show none.
+func checkUsage(m *meter.State, selection *query.Selection) error {
+	switch {
+	case !selection.Usage:
+		return nil
+	case !m.IsBalance():
+		return &query.Error{Parameter: "usage", Detail: "it describes allowances, and the meter has no grants; leave it out"}
+	case !m.Statements:
+		return lacksStatements(m, "usage by period")
+	case !selection.ListsAllowances():
+		return &query.Error{
+			Parameter: "usage",
+			Detail:    "it describes the allowances of one group; select one value for each of the meter's fields, and don't regroup",
+		}
+	}
+	return nil
 }
 
 func checkReady(m *meter.State) error {

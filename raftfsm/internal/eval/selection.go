@@ -37,6 +37,8 @@ type Selection struct {
 	showsEmpty bool
 	// Also is [oncelog.MeterQuery.Also].
 	Also bool
+	// Usage is [oncelog.MeterQuery.Usage].
+	Usage bool
 	// regrouping is nil if the result has the meter's own groups.
 	regrouping *regrouping
 	// namesFirst means that the query has a start, and isForgetting that it also selects expired rows.
@@ -153,6 +155,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	s.meter = m
 	s.Held = q.Held
 	s.Also = q.Also
+	s.Usage = q.Usage
 	s.At = q.At
 	s.showsEmpty = q.Empty
 	s.namesFirst = !q.Since.IsZero() || !q.At.IsZero()

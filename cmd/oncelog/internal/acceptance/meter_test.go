@@ -102,3 +102,22 @@ starts (UTC)  expires              valid  granted   used  left  overage
 	want("erase --where customer=acme --meters --dry-run", cli.ExitGood, "9999-01-01", "2 events and 1 row in 1 meter")
 	want("meter remove wallet", cli.ExitGood, "all its balances are gone")
 }
+
+func TestAPeriodsUsageOnTheCommandLine(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	const show = "meter show wallet --where customer=acme --usage"
+	want("meter create wallet -t usage --sum usd --by customer --grants grant", cli.ExitGood)
+	want(`publish -t grant {"customer":"acme","usd":5,"expires":"2026-02-01T00:00:00Z"}`, cli.ExitGood)
+	want(`publish -t usage --timestamp 2026-01-20 {"customer":"acme","usd":8}`, cli.ExitGood)
+	want(`publish -t grant {"customer":"acme","usd":20,"starts":"2026-01-15T00:00:00Z","expires":"2026-02-15T00:00:00Z"}`, cli.ExitGood)
+	want(`publish -t usage --timestamp 2026-01-21 {"customer":"acme","usd":2}`, cli.ExitGood)
+	want(show, cli.ExitGood, "may belong to its period", `
+starts (UTC)  expires     usage  by others  by credit  unassigned
+-             2026-02-01     10          2          3           0
+2026-01-15    2026-02-15      2          0          0           8
+`)
+	want(show+" -o json", cli.ExitGood, `"usage":{"total":"10",`)
+	want(show+" -o csv", cli.ExitUsage, "use --output json")
+	want("meter show wallet --usage", cli.ExitUsage, "select it with --where customer=VALUE")
+}

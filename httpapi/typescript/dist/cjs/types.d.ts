@@ -170,6 +170,8 @@ export interface MeterQuery extends TotalsQuery {
     held?: boolean | undefined;
     /** Adds the functions of the meter's `also` to each row. */
     also?: boolean | undefined;
+    /** Adds `usage` to each allowance. `where` must name one group of a balance. */
+    usage?: boolean | undefined;
     /** With false, the selected groups are added up. */
     grouped?: boolean | undefined;
     /** Groups by these fields of the meter, and adds up its others. */
@@ -230,6 +232,16 @@ export interface Allowance {
     left: string;
     overage: string;
     valid: boolean;
+    /** Only with `usage: true`, and not if the period's payments may have been dropped. */
+    usage?: PeriodUsage;
+}
+/** What was used within an allowance's period, whatever paid for it. */
+export interface PeriodUsage {
+    total: string;
+    paid_by_others: string;
+    paid_by_credit: string;
+    /** At most this much is missing from `total`, as after a late grant. */
+    unassigned: string;
 }
 /** The response of a meter or an aggregation, with the API's field names. */
 export interface Totals {

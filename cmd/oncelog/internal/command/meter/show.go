@@ -47,7 +47,7 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
   oncelog meter show tokens --at now --top 10 --held
   oncelog meter show tokens --since 2026-01-01 --window year --empty
   oncelog meter show users --by customer --distinct user --window month
-  oncelog meter show wallet --where customer=acme --held`,
+  oncelog meter show wallet --where customer=acme --held --usage`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, cli.OutputCSV)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.query.Where, "where", nil, groupsHelp)
@@ -58,6 +58,7 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
 	flags.BoolVar(&o.query.Empty, "empty", false, cli.EmptyHelp)
 	flags.BoolVar(&o.query.Held, "held", false,
 		"add what open holds reserve; a group that has only holds needs --where and --empty")
+	flags.BoolVar(&o.query.Usage, "usage", false, "add what one group has used in each allowance's period, and what paid for it")
 	flags.BoolVar(&o.query.Ungrouped, "ungrouped", false, "add up all selected groups, for one total per window")
 	flagtype.ListVar(flags, &o.query.By, "by", "group by these `fields` of the meter, and add up its others")
 	flagtype.ListVar(flags, &o.query.Distinct, "distinct",
@@ -68,6 +69,9 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
 }
 
 func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *client.Client, name string) error {
+	if o.query.Usage && o.Output == cli.OutputCSV {
+		return cli.Usagef("CSV has no allowances, so it can't show --usage; use --output json")
+	}
 	consistency := cli.ConsistencyOf(o.consistency)
 	m, err := readyMeter(ctx, log, name, consistency)
 	if err != nil {
@@ -75,6 +79,9 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	}
 	if err := o.parseTimes(m.Zone); err != nil {
 		return err
+	}
+	if o.query.Usage && m.IsBalance() && len(o.query.Where) < len(m.By) {
+		return cli.Usagef("--usage needs one group; select it with %s", shellwords.Join(flagsForOneGroup(&m.Meter)))
 	}
 	o.query.Also = !m.Also.IsZero() // Earlier versions reject the parameter.
 	busy := console.NewBusyLine(c, "reading rows")
@@ -90,6 +97,11 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	}
 	if err := printMeterTotals(c, o.Output, &m.Meter, a, totals); err != nil {
 		return err
+	}
+	if o.query.Usage && o.Output != cli.OutputJSON {
+		if err := printUsage(c, totals.Rows); err != nil {
+			return err
+		}
 	}
 	sayWarnings(c, totals.Warnings)
 	if len(totals.Rows) == 0 {

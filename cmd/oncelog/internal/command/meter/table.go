@@ -42,7 +42,12 @@ func newAllowanceTable(all []oncelog.Allowance) *cli.TotalsTable {
 			Values: valuesOf(a.Granted, a.Used, a.Left, a.Overage),
 		})
 	}
-	t := newAmountTable([]string{"starts (UTC)", "expires", "valid"}, []string{"granted", "used", "left", "overage"}, rows)
+	return newPeriodTable([]string{"valid"}, []string{"granted", "used", "left", "overage"}, rows)
+}
+
+// newPeriodTable is newAmountTable for rows whose By begins with an allowance's start and end.
+func newPeriodTable(texts, amounts []string, rows []oncelog.Row) *cli.TotalsTable {
+	t := newAmountTable(append([]string{"starts (UTC)", "expires"}, texts...), amounts, rows)
 	for i := range t.Columns {
 		t.Columns[i].Shortens = false // see boundaryText
 	}

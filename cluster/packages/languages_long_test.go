@@ -23,6 +23,12 @@ func TestWhatOnlyTypeScriptHas(t *testing.T) {
 	run(t, "", environment(sharedNodes(t).targets()), node, "testdata/typescript_test.mjs")
 }
 
+func TestTheTableOfPeriods(t *testing.T) {
+	t.Parallel()
+	run(t, "", environment(), program(t, "python"), "testdata/period_test.py")
+	run(t, "", environment(), program(t, "node"), "testdata/period_test.mjs")
+}
+
 // After the refusal, the client tries to release the hold for ten minutes, and no node responds.
 func TestAReleaseInTheBackgroundLetsTheProcessEnd(t *testing.T) {
 	t.Parallel()

@@ -18,6 +18,7 @@ from ._errors import (
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._json import dumps, loads_exactly as loads
+from ._period import Period, period
 from ._queries import Totals
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
@@ -46,6 +47,7 @@ __all__ = [
     "OverLimit",
     "PartialHistory",
     "PartialHistoryLine",
+    "Period",
     "PeriodUsage",
     "Receipt",
     "Row",
@@ -60,6 +62,7 @@ __all__ = [
     "__version__",
     "dumps",
     "loads",
+    "period",
     "testing",
 ]
 

@@ -5,5 +5,6 @@ export {
 } from "./errors.js";
 export type { Hold } from "./hold.js";
 export { parse, stringify } from "./json.js";
+export { type Period, period } from "./period.js";
 export * from "./types.js";
 export { version } from "./version.js";

@@ -2,5 +2,6 @@ export { Client } from "./client.js";
 export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
 export type { Hold } from "./hold.js";
 export { parse, stringify } from "./json.js";
+export { type Period, period } from "./period.js";
 export * from "./types.js";
 export { version } from "./version.js";

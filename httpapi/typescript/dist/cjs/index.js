@@ -14,7 +14,7 @@ var __exportStar = (this && this.__exportStar) || function(m, exports) {
     for (var p in m) if (p !== "default" && !Object.prototype.hasOwnProperty.call(exports, p)) __createBinding(exports, m, p);
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.version = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
+exports.version = exports.period = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -32,6 +32,8 @@ Object.defineProperty(exports, "Unavailable", { enumerable: true, get: function 
 var json_js_1 = require("./json.js");
 Object.defineProperty(exports, "parse", { enumerable: true, get: function () { return json_js_1.parse; } });
 Object.defineProperty(exports, "stringify", { enumerable: true, get: function () { return json_js_1.stringify; } });
+var period_js_1 = require("./period.js");
+Object.defineProperty(exports, "period", { enumerable: true, get: function () { return period_js_1.period; } });
 __exportStar(require("./types.js"), exports);
 var version_js_1 = require("./version.js");
 Object.defineProperty(exports, "version", { enumerable: true, get: function () { return version_js_1.version; } });

@@ -49,3 +49,9 @@ func TestRecipesForARunningBalance(t *testing.T) {
 	n := ownNodes(t, cluster.Options{Nodes: 1})
 	run(t, "", environment(n.targets(), binary(t)), python, "testdata/changes_test.py", program(t, "node"))
 }
+
+func TestSubscriptionsRenewWithoutAJob(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	t.Log(run(t, "", environment(binary(t)), python, "testdata/subscriptions_test.py"))
+}

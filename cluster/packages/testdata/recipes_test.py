@@ -32,7 +32,7 @@ class Recipe(unittest.TestCase):
     def setUp(self):
         self.customer, self.now, self.worked = uuid.uuid4().hex, JANUARY, 0
         self.during_work = lambda: None
-        self.page = {"model": self.model, "__name__": "recipe"}
+        self.page = {"model": self.model, "paid_plan": lambda customer, at: None, "__name__": "recipe"}
         exec(self.code, self.page)
         self.log = self.page["log"] = oncelog.Client(timeout=60)
         self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now)
@@ -172,6 +172,10 @@ class ABalance(Recipe):
     code = code_of("balances.md") + Path("../../docs/examples/refund.py").read_text()
     spent = Decimal("0.4")
 
+    def call(self, function, *args):
+        self.page["grant_month"].cache_clear()  # as if each call reached another server
+        return super().call(function, *args)
+
     def test_a_subscription_from_the_31st_changes_its_plan(self):
         subscribed = datetime(2025, 12, 31, 9, tzinfo=timezone.utc)
         self.assertRaises(oncelog.Invalid, self.call, "grant_month", "down", -5, subscribed, 1)
@@ -219,7 +223,6 @@ class ABalance(Recipe):
     def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
         for key in ("r1", "r2"):
             self.call("answer", key, "hi")
-            self.page["grant_free_tier"].cache_clear()
         self.assertRaises(oncelog.OverLimit, self.call, "answer", "r3", "hi")
         self.midnight()
         self.call("answer", "r3", "hi")

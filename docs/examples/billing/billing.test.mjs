@@ -50,9 +50,10 @@ test("an abandoned hold expires", async (t) => {
   assert.equal((await charge(log, "r2", 5)).status, "stored");
 });
 
-// Runs a worker for one event. It has reported the outcome when this returns.
+// Runs a worker for one event, or for 30 seconds. It has reported the outcome when this returns.
 function workOnce(log, handle) {
   const stop = new AbortController();
+  setTimeout(() => stop.abort(), 30_000).unref();
   const handleAndStop = (event) => {
     stop.abort();
     return handle(event);
@@ -63,11 +64,14 @@ function workOnce(log, handle) {
 test("a worker retries", async (t) => {
   const { log, advance } = await start(t);
   await log.publish("mail", { to: "acme" });
-  await workOnce(log, () => Promise.reject("the mail server is down"));
-  await advance({ by: "5m" });
+  // The pause before a retry grows from a second to a minute.
+  for (let failures = 0; failures < 7; failures++) {
+    await workOnce(log, () => Promise.reject("the mail server is down"));
+    await advance({ by: "5m" });
+  }
   const sent = [];
   await workOnce(log, (event) => sent.push(event));
-  assert.equal(sent[0].attempt, 2);
+  assert.deepEqual(sent.map((event) => event.attempt), [8]);
 });
 
 test("a month closes", async (t) => {

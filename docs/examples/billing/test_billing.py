@@ -55,14 +55,17 @@ def test_an_abandoned_hold_expires(log, advance):
 
 
 def work_once(log, handle):
-    """Run a worker for one event. It has reported the outcome when this returns."""
+    """Run a worker for one event, or for 30 seconds. It has reported the outcome when this returns."""
     stop = threading.Event()
 
     def handle_and_stop(event):
         stop.set()
         handle(event)
 
+    timeout = threading.Timer(30, stop.set)
+    timeout.start()
     log.consume("mailer", handle_and_stop, stop=stop, topics="mail")
+    timeout.cancel()
 
 
 def test_a_worker_retries(log, advance):
@@ -70,11 +73,12 @@ def test_a_worker_retries(log, advance):
         raise ConnectionError("the mail server is down")
 
     log.publish("mail", {"to": "acme"})
-    work_once(log, fail)
-    advance(by="5m")
+    for _ in range(7):  # The pause before a retry grows from a second to a minute.
+        work_once(log, fail)
+        advance(by="5m")
     sent = []
     work_once(log, sent.append)
-    assert sent[0]["attempt"] == 2
+    assert [event["attempt"] for event in sent] == [8]
 
 
 def test_a_month_closes(log, advance):

@@ -45,9 +45,8 @@ type pacing struct {
 	// first. It counts until neededUntil.
 	needed      [8]int
 	neededUntil time.Time
-	// inFlight counts the entries in flight. isAlone means that no other one has overlapped with the last.
-	inFlight int
-	isAlone  bool
+	// isAlone means that no other entry has overlapped with the last.
+	isAlone bool
 	// work and bytes are sums for the latest entries. Older entries have less weight.
 	work  time.Duration
 	bytes int
@@ -91,28 +90,26 @@ func (p *pacing) entryBytes() int {
 }
 
 // wait returns how much longer the next entry must wait, unless one ends before that.
-func (p *pacing) wait(now time.Time) time.Duration {
-	if p.inFlight >= p.mostInFlight(now) {
+func (p *pacing) wait(inFlight int, now time.Time) time.Duration {
+	if inFlight >= p.mostInFlight(now) {
 		return pacedTime
 	}
 	return p.nextAt.Sub(now)
 }
 
-// begin records the start of an entry.
-func (p *pacing) begin(bytes int, now time.Time) {
-	p.isAlone = p.inFlight == 0
-	p.inFlight++
+// begin records the start of an entry. others is how many other entries are in flight.
+func (p *pacing) begin(bytes, others int, now time.Time) {
+	p.isAlone = others == 0
 	estimate := time.Duration(float64(p.work) * float64(bytes) / float64(max(p.bytes, bytes)))
 	p.nextAt = now.Add(estimate + estimate/restShare)
 }
 
-// end records the end of an entry.
-func (p *pacing) end(bytes int, begun, now moment) {
-	p.inFlight--
+// end records the end of an entry. others is how many are still in flight.
+func (p *pacing) end(bytes, others int, begun, now moment) {
 	p.work += now.busy - max(begun.busy, p.counted) - p.work/8
 	p.bytes += bytes - p.bytes/8
 	p.counted = now.busy
-	if p.inFlight > 0 {
+	if others > 0 {
 		return
 	}
 	// The real figures replace the estimate.

@@ -144,7 +144,7 @@ func (t *track) ready() int {
 	}
 	most, wait := raftfsm.MaxCommandBytes, t.gathering.wait(bytesOf(t.queue))
 	if t.owner.paces(t) {
-		most, wait = t.pacing.entryBytes(), t.pacing.wait(time.Now())
+		most, wait = t.pacing.entryBytes(), t.pacing.wait(t.inFlight, time.Now())
 	}
 	n, full := t.fit(most)
 	if !t.mayStart(n, full) {
@@ -161,11 +161,11 @@ func (t *track) ready() int {
 func (t *track) take(n int) []*submission {
 	entry := slices.Clone(t.queue[:n]) // Delete reuses the array
 	t.queue = slices.Delete(t.queue, 0, n)
+	t.pacing.begin(bytesOf(entry), t.inFlight, time.Now())
 	t.inFlight++
 	t.carried += n
 	t.committers.Add(1)
 	t.gathering = gathering{}
-	t.pacing.begin(bytesOf(entry), time.Now())
 	t.alarm.Stop()
 	return entry
 }
@@ -227,7 +227,7 @@ func (t *track) end(entry []*submission, results []raftfsm.BatchResult, begun mo
 	t.inFlight--
 	t.carried -= len(entry)
 	now := t.owner.now()
-	t.pacing.end(bytesOf(entry), begun, now)
+	t.pacing.end(bytesOf(entry), t.inFlight, begun, now)
 	// With other entries in flight, commits overlap instead of taking turns.
 	if t.inFlight == 0 {
 		c := lastCommit{took: now.at.Sub(begun.at), commands: len(entry) + len(t.queue), bytes: bytesOf(entry) + bytesOf(t.queue)}

@@ -129,6 +129,9 @@ type Batch struct {
 	Operations []Operation
 }
 
+// hasEvents reports whether the batch has events, instead of operations or holds.
+func (b *Batch) hasEvents() bool { return b.Operations == nil && b.Holds == nil }
+
 // Command is the decoded content of an entry in the Raft log.
 type Command struct {
 	Kind        Kind

@@ -21,9 +21,9 @@ func TestErasedEventsAreLimited(t *testing.T) {
 		all[i].ID = uint64(i + 1)
 	}
 	m.erased = m.erased.Erase(all).After
-	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: maxErased + 1}}})})
+	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: maxErased + 1}}})}, nil)
 	require.ErrorIs(t, err, ErrTooManyErased)
 	require.Empty(t, m.erasures.Recent)
-	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: 1}, {ID: maxErased + 1, Topic: store.RemovedTopic}}})})
+	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: 1}, {ID: maxErased + 1, Topic: store.RemovedTopic}}})}, nil)
 	require.NoError(t, err, "events that are erased or removed don't count")
 }

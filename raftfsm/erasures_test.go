@@ -52,7 +52,7 @@ func TestSchemasAndErasuresAreLimited(t *testing.T) {
 	require.NoError(t, err)
 	operate := func(o Operation) error {
 		m.index++
-		_, _, err := m.operate([]Operation{o})
+		_, _, err := m.operate([]Operation{o}, nil)
 		return err
 	}
 	for i := range maxSchemas {

@@ -98,7 +98,7 @@ func TestFiltersRaiseTheVersionOfTheStore(t *testing.T) {
 		for _, o := range operations {
 			m, _, err := decodeMetadata(nil)
 			require.NoError(t, err)
-			_, step, err := m.operate([]Operation{o})
+			_, step, err := m.operate([]Operation{o}, nil)
 			require.NoError(t, err)
 			require.Equal(t, store.Step{Filters: want}, step)
 			require.Equal(t, want, traces[KindFilters](m))

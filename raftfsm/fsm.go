@@ -178,61 +178,97 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		return steps, nil, err
 	}
 	if c.Kind == KindOpen {
-		parent, err := f.open(c.Cluster)
-		if parent != uuid.Nil {
-			steps = append(steps, store.Step{
-				Before: func(last uint64) { f.ancestors = f.ancestors.with(parent, last) },
-			})
-		}
+		steps, err = f.appendOpenStep(steps, c.Cluster)
 		return steps, nil, err
 	}
-	f.index = log.Index
+	f.advanceTo(log.Index, &c)
+	at := entryStart{tick: f.consumers.Tick, keyRule: f.keyRule()}
+	if HasTick(log.Data) && f.usesHolds() {
+		steps = append(steps, store.Step{Tick: at.tick, Expire: true})
+	}
+	results := make([]BatchResult, len(c.Batches))
+	for i := range c.Batches {
+		steps = f.decodeBatch(steps, at, &c.Batches[i], &results[i])
+	}
+	return f.appendEraStep(steps), results, nil
+}
+
+// entryStart is the state before an entry's first batch. It applies to all its batches, whatever their operations change.
+type entryStart struct {
+	// tick is the log's own time. Nodes divide the log into transactions differently, so holds only go by the time
+	// in the entries. FSM.Tick won't do: it includes the timeline, which not all nodes have.
+	tick    uint64
+	keyRule func(topic string) oncelog.RetentionRule
+}
+
+// decodeBatch appends the step for one batch of the current entry.
+func (f *FSM) decodeBatch(steps []store.Step, at entryStart, b *Batch, result *BatchResult) []store.Step {
+	status := f.register(b)
+	if isKinds(b) { // this batch belongs to no member, so it would be rejected
+		f.setKinds(b)
+		return steps
+	}
+	if status.rejected != nil {
+		result.Err = status.rejected
+		return append(steps, store.Step{Index: f.index, Refused: b.Events > 0})
+	}
+	switch {
+	case b.hasEvents():
+		return append(steps, f.eventsStep(at, b, status, result))
+	case b.Operations != nil:
+		return append(steps, f.operationsStep(at, b, status, result, steps))
+	default:
+		return append(steps, f.holdsStep(at, b, result))
+	}
+}
+
+// eventsStep returns the step that stores a batch's new events, and drops its duplicates.
+func (f *FSM) eventsStep(at entryStart, b *Batch, status batchStatus, result *BatchResult) store.Step {
+	return store.Step{
+		Index: f.index, Records: b.Records, ProcessedAt: f.clock, Outcomes: &result.Outcomes,
+		Repeated: status.repeated, IDs: status.ids,
+		Limits: b.Limits, Rule: at.keyRule, Stamp: f.stamp,
+	}
+}
+
+// operationsStep applies a batch's operations to the machine, and returns the store's part of them. earlier has the
+// transaction's steps so far.
+func (f *FSM) operationsStep(at entryStart, b *Batch, status batchStatus, result *BatchResult, earlier []store.Step) store.Step {
+	// Nodes divide the log into transactions differently, so the store alone could give different answers.
+	hasTopic := func(name string) bool { return f.store.HasTopicAfter(earlier, name) }
+	var step store.Step
+	*result, step = f.operateOnce(b.Operations, status, hasTopic)
+	step.Rule = at.keyRule // thresholds can create a topic
+	f.noteOperations(f.index, b.Operations)
+	return step
+}
+
+// holdsStep returns the step that decides a batch's holds and releases.
+func (f *FSM) holdsStep(at entryStart, b *Batch, result *BatchResult) store.Step {
+	f.raiseTo(version.Holds)
+	return store.Step{
+		Index: f.index, Records: b.Records, Limits: b.Limits, Holds: b.Holds, Tick: at.tick, Outcomes: &result.Outcomes,
+	}
+}
+
+// appendOpenStep applies a leader's first command. If the log continues another one, a step records where that one ended.
+func (f *FSM) appendOpenStep(steps []store.Step, cluster uuid.UUID) ([]store.Step, error) {
+	parent, err := f.open(cluster)
+	if err != nil || parent == uuid.Nil {
+		return steps, err
+	}
+	return append(steps, store.Step{Before: func(last uint64) { f.ancestors = f.ancestors.with(parent, last) }}), nil
+}
+
+// advanceTo makes an entry the current one, and moves the machine's clocks to its command's times.
+func (f *FSM) advanceTo(index uint64, c *Command) {
+	f.index = index
 	f.stamp = c.ProcessedAt
 	f.clock = max(f.clock, c.ProcessedAt)
 	if c.Tick > f.consumers.Tick {
 		f.consumers = f.consumers.Advance(c.Tick)
 		f.change(metaConsumerClock, f.consumers.EncodeClock())
 	}
-	// Nodes divide the log into transactions differently, so holds only go by the time in the entries.
-	// FSM.Tick won't do: it includes the timeline, which not all nodes have.
-	now := f.consumers.Tick
-	if HasTick(log.Data) && f.usesHolds() {
-		steps = append(steps, store.Step{Tick: now, Expire: true})
-	}
-	keyRule := f.keyRule()
-	results := make([]BatchResult, len(c.Batches))
-	for i := range c.Batches {
-		b, result := &c.Batches[i], &results[i]
-		status := f.register(b)
-		switch {
-		case isKinds(b):
-			f.setKinds(b)
-		case status.rejected != nil:
-			result.Err = status.rejected
-			steps = append(steps, store.Step{Index: log.Index, Refused: b.Events > 0})
-		case b.Operations != nil:
-			var step store.Step
-			// Nodes divide the log into transactions differently, so the store alone could give different answers.
-			earlier := steps
-			f.hasTopic = func(name string) bool { return f.store.HasTopicAfter(earlier, name) }
-			*result, step = f.operateOnce(b.Operations, status)
-			step.Rule = keyRule // thresholds can create a topic
-			steps = append(steps, step)
-			f.hasTopic = nil
-			f.noteOperations(log.Index, b.Operations)
-		case b.Holds != nil:
-			f.raiseTo(version.Holds)
-			steps = append(steps, store.Step{
-				Index: log.Index, Records: b.Records, Limits: b.Limits, Holds: b.Holds, Tick: now, Outcomes: &result.Outcomes,
-			})
-		default:
-			steps = append(steps, store.Step{
-				Index: log.Index, Records: b.Records, Limits: b.Limits, ProcessedAt: f.clock, Repeated: status.repeated,
-				IDs: status.ids, Outcomes: &result.Outcomes, Rule: keyRule, Stamp: f.stamp,
-			})
-		}
-	}
-	return f.appendEraStep(steps), results, nil
 }
 
 // Digest is a hash of the whole state. Nodes with the same applied index have the same digest.

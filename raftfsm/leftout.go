@@ -88,7 +88,7 @@ func (l *LeftOut) addBatch(e *LeftOutEntry, operations []Operation) {
 // without an effect, and for what was rejected.
 func (l *LeftOut) follow(o *Operation) bool {
 	hasTopic := func(name string) bool { return l.newTopics[name] || l.store.HasTopic(name) }
-	d := draft{machine: machine{meters: l.meters, hasTopic: hasTopic}}
+	d := draft{machine: machine{meters: l.meters}, hasTopic: hasTopic}
 	d.isMeterReady = func(uint32) bool { return true } // the proposer has checked that
 	switch o.Code {
 	case RemoveMeter:

@@ -73,9 +73,6 @@ type machine struct {
 	grantTopics grantTopics
 	// keyHorizon is [store.Store.KeyHorizon]. A drop ends its transaction, so all nodes get the same result.
 	keyHorizon func(topic string) time.Time
-	// hasTopic is [store.Store.HasTopic] at the current place in the log. It's only set while operations are
-	// applied.
-	hasTopic func(name string) bool
 	// changes contains the metadata that the next transaction writes, except what every transaction
 	// writes and the consumers in consumerChanges. A consumer often changes several times in a
 	// transaction, and is encoded once.

@@ -67,7 +67,7 @@ func TestThereAreAtMostSixteenMeters(t *testing.T) {
 	m, err := decodeMachine(nil)
 	require.NoError(t, err)
 	create := func(name string) error {
-		_, _, err := m.operate([]Operation{NewCreateMeter([]byte(strings.Replace(pinnedMeter, "tokens", name, 1)))})
+		_, _, err := m.operate([]Operation{NewCreateMeter([]byte(strings.Replace(pinnedMeter, "tokens", name, 1)))}, nil)
 		return err
 	}
 	for i := range oncelog.MaxMeters {
@@ -75,7 +75,7 @@ func TestThereAreAtMostSixteenMeters(t *testing.T) {
 	}
 	require.ErrorIs(t, create("another"), ErrTooManyMeters)
 	require.NoError(t, create("0"), "the same meter exists")
-	_, _, err = m.operate([]Operation{NewRemoveMeter(16)})
+	_, _, err = m.operate([]Operation{NewRemoveMeter(16)}, nil)
 	require.NoError(t, err)
 	require.NoError(t, create("another"))
 	require.Equal(t, uint32(17), m.meters.Named("another").Number, "no number is reused")

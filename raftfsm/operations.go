@@ -160,10 +160,10 @@ func (o *Operation) Kind() Kind { return max(o.declaration().kind, o.kind) }
 // operateOnce applies the operations of a batch. If they were applied before, it recalls their
 // result. operateOnce also returns the store's part of the work. The caller must apply it in log
 // order: after the events of earlier batches, and before those of later ones.
-func (m *machine) operateOnce(operations []Operation, status batchStatus) (BatchResult, store.Step) {
+func (m *machine) operateOnce(operations []Operation, status batchStatus, hasTopic func(string) bool) (BatchResult, store.Step) {
 	var step store.Step
 	if !status.repeated {
-		number, work, err := m.operate(operations)
+		number, work, err := m.operate(operations, hasTopic)
 		// A session remembers one range of positions per batch. A batch of operations stores its
 		// result there instead. If Count is 1, First is the number that the operations returned.
 		// If Count is 0, First is the number of a rejection, or 0 for success.
@@ -187,6 +187,8 @@ func (m *machine) operateOnce(operations []Operation, status batchStatus) (Batch
 // whole batch succeeds.
 type draft struct {
 	machine
+	// hasTopic is [store.Store.HasTopic] at the operations' place in the log.
+	hasTopic func(name string) bool
 	// step is the store's part of the work.
 	step store.Step
 	// consumerChange is nil until an operation concerns the consumers.
@@ -201,10 +203,10 @@ func (d *draft) reject(err error) { d.err = cmp.Or(d.err, err) }
 
 // operate applies all operations of a batch or none. It returns the result of the last one that
 // has a result.
-func (m *machine) operate(operations []Operation) (result uint64, step store.Step, err error) {
+func (m *machine) operate(operations []Operation, hasTopic func(string) bool) (result uint64, step store.Step, err error) {
 	// A shallow copy is enough, because operations replace the machine's maps and slices. Only
 	// changes is modified in place.
-	d := draft{machine: *m}
+	d := draft{machine: *m, hasTopic: hasTopic}
 	d.changes = maps.Clone(m.changes)
 	for i := range operations {
 		operations[i].declaration().apply(&d, &operations[i])

@@ -8,20 +8,27 @@ import (
 )
 
 const (
-	// pacedTime is how long large commands are paced after a check.
+	// pacedTime is how long large commands are paced after a check. It bridges the gaps in a steady flow of checks,
+	// while a lone check costs bulk only a quarter of a second.
 	pacedTime = time.Second
-	// restShare is the part of an entry's work for which the state machine then rests.
+	// The state machine rests for 1/restShare of an entry's work. A longer rest would let more checks through without a
+	// wait, but this one already costs bulk a quarter of its rate.
 	restShare = 3
-	// gapShare is the part of an entry's time for which the log stays free afterwards, even if the state machine has
-	// already rested while it waited for that entry.
+	// The log stays free for at least 1/gapShare of an entry's time. On a busy CPU, the wait for the followers uses up
+	// the rest, and checks would then queue behind several entries. The gap is short, because bulk pays for it too.
 	gapShare = 12
-	// maxRest limits the rest after an entry that is very large.
+	// maxRest limits the rest. The checks that have piled up share a few commits, however long the entry took, so one
+	// huge or stalled entry must not leave the log idle.
 	maxRest = 50 * time.Millisecond
-	// neededRate is the part of its rate that bulk must reach with the entries in flight. After the gap, that
-	// leaves two thirds.
+	// neededRate is the part of its rate that bulk must reach before no more entries may overlap. Each further entry
+	// can delay a check, so it's just enough to leave about two thirds after the gap: 0.72 × 12/13.
 	neededRate = 0.72
-	// After an entry was alone in flight, others may overlap for overlapRounds times as long as it took.
+	// After an entry was alone in flight, others may overlap for overlapRounds times as long as it took. Only a lone
+	// entry shows whether the disk has recovered, but it slows bulk down, so such rounds must be rare.
 	overlapRounds = 16
+	// recentEntries is about how many entries the estimates cover: enough that one outlier decides nothing, and few
+	// enough to follow a change of the load.
+	recentEntries = 8
 )
 
 // pacing spaces out large entries, because nothing can overtake an entry that is in the log. The state machine gets one
@@ -43,7 +50,7 @@ type pacing struct {
 	nextAt time.Time
 	// needed is how many entries must be in flight, according to each of the last ones that were alone, the newest
 	// first. It counts until neededUntil.
-	needed      [8]int
+	needed      [recentEntries]int
 	neededUntil time.Time
 	// isAlone means that no other entry has overlapped with the last.
 	isAlone bool
@@ -106,8 +113,8 @@ func (p *pacing) begin(bytes, others int, now time.Time) {
 
 // end records the end of an entry. others is how many are still in flight.
 func (p *pacing) end(bytes, others int, begun, now moment) {
-	p.work += now.busy - max(begun.busy, p.counted) - p.work/8
-	p.bytes += bytes - p.bytes/8
+	p.work += now.busy - max(begun.busy, p.counted) - p.work/recentEntries
+	p.bytes += bytes - p.bytes/recentEntries
 	p.counted = now.busy
 	if others > 0 {
 		return

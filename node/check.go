@@ -35,7 +35,12 @@ func Identify(dir string) (name string, cluster uuid.UUID, err error) {
 }
 
 // CheckConfig returns the [ErrConfig] that [New] would return for a configuration, or nil.
-func CheckConfig(c Config) error { return c.withDefaults().validate() }
+func CheckConfig(c Config) error {
+	if err := c.checkTestClock(); err != nil {
+		return err
+	}
+	return c.withDefaults().validate()
+}
 
 // CheckDirectory returns an error if no node can start in dir, for example because its node has
 // left the cluster. It changes nothing. Use [Identify] to find out which node owns the directory

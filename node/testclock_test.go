@@ -180,3 +180,11 @@ func TestATemporaryNodeLosesOneReplyForEachCall(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckConfigChecksTheTestClock(t *testing.T) {
+	t.Parallel()
+	c := Config{DataDir: t.TempDir(), Temporary: true, TestClock: newTestClock(t)}
+	require.NoError(t, CheckConfig(c))
+	c.ClusterName = "production"
+	require.ErrorIs(t, CheckConfig(c), ErrConfig)
+}

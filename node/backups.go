@@ -15,7 +15,6 @@ import (
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/node/shellwords"
-	"github.com/oncelog/oncelog/raftfsm"
 )
 
 const (
@@ -76,8 +75,7 @@ func (n *Node) recordTime() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
-	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
-	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(n.group.Tick(), last)); err != nil {
+	if err := n.addCheckpoint(ctx); err != nil {
 		n.config.Logger.Info("the log's time couldn't be recorded", "error", err)
 	}
 }

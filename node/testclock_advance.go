@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/raftfsm"
 )
 
 const (
@@ -121,22 +120,6 @@ func (c *TestClock) leader() (leader *Node, latest uint64) {
 		}
 	}
 	return leader, latest
-}
-
-// addCheckpoint writes the leader's two times to the log.
-func (n *Node) addCheckpoint(ctx context.Context) error {
-	// The log counts milliseconds. A checkpoint needs a later one than the last, and a hold lasts through its last one.
-	time.Sleep(time.Millisecond)
-	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
-	tick := n.group.Tick()
-	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(tick, last)); err != nil {
-		return err
-	}
-	all := n.group.FSM.TimeCheckpoints()
-	if len(all) == 0 || all[len(all)-1].Tick < tick || all[len(all)-1].Last < last {
-		return errors.New("another time checkpoint came first")
-	}
-	return nil
 }
 
 // doDueWork does now what the leader's background work would do within seconds.

@@ -231,7 +231,7 @@ func TestALeaderWhoseClockIsBehindReopensNoMonth(t *testing.T) {
 		ahead.book(usageEvent("march", "acme", 1, ""))
 		clocks["n1"].set(endOfMarch)
 		handOver(t, ahead.Node, "n1")
-		ahead.askNodes(t.Context()) // until it compares them, a node can't tell whether all clocks have jumped
+		ahead.askNodes(t.Context()) // until it compares them, a node doesn't know if all clocks have jumped
 		require.False(t, ahead.statement("wallet", "2026-03").Closed, "a read doesn't trust one clock")
 		publishNew(t, ahead.Node, "stamped in April")
 		closed := ahead.statement("wallet", "2026-03")

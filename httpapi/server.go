@@ -27,6 +27,8 @@ type Server struct {
 	mux  http.ServeMux
 	// backend has the methods that the types of cfg lack.
 	backend abilities
+	// node is nil for another program's backend.
+	node nodeCalls
 	// scanner is the Log if it is a Scanner, or nil. Unlike cfg.Log, it knows nothing of grants.
 	scanner Scanner
 	// memory limits all request bodies, and windows the part of it that zstd decoders use.
@@ -100,9 +102,10 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	node, _ := cfg.Log.(nodeCalls)
 	cfg.Log = grantedLog{Log: cfg.Log, settlements: b, clock: b}
 	s := &Server{
-		cfg: cfg, backend: b, scanner: scanner,
+		cfg: cfg, backend: b, node: node, scanner: scanner,
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
 		smallBodies: semaphore.NewWeighted(cfg.MaxBufferedBytes / 64),
 		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),

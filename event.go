@@ -146,6 +146,9 @@ const (
 	Refused
 )
 
+// Refundable is the status of a [Refund] that would be stored if it weren't a dry run. No published event has it.
+const Refundable = Refused + 1
+
 // String returns the API's name for s. The zero Status, which a failed publication has, is
 // "unknown".
 func (s Status) String() string {
@@ -156,6 +159,8 @@ func (s Status) String() string {
 		return "duplicate"
 	case Refused:
 		return "refused"
+	case Refundable:
+		return "refundable"
 	}
 	return "unknown"
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 
@@ -22,7 +23,10 @@ type backend interface {
 
 // nodeCalls has the calls that only a node offers. Add each new call here. Other programs implement the exported
 // interfaces, so those can't grow.
-type nodeCalls interface{}
+type nodeCalls interface {
+	// RefundAs makes a valid refund. If mayRead returns an error for an affected meter, it fails with that error.
+	RefundAs(ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error) (oncelog.RefundReceipt, error)
+}
 
 // onNode returns h, which may use s.node. For another program's backend, it returns a handler that responds with 404.
 func (s *Server) onNode(h handler) handler {

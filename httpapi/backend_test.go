@@ -36,6 +36,7 @@ func TestABackendMayLackTheNewerAbilities(t *testing.T) {
 		{"GET", "/meters/m/history", "", http.StatusNotFound, "has no history"},
 		{"PATCH", "/meters/m", `{"protected":true}`, http.StatusConflict, "can't be changed"},
 		{"PUT", "/meters/m/thresholds?new_rules=true", `{"notices":"n"}`, http.StatusConflict, "doesn't have the new rules"},
+		{"POST", "/refunds", "{}", http.StatusNotFound, "only a node serves"},
 		{"GET", "/audit", "", http.StatusNotFound, "doesn't list changes"},
 		{"GET", "/erasures/position?topic=order&event_id=e1", "", http.StatusNotFound, "not found"},
 		{"POST", "/cluster/unfence", "{}", http.StatusConflict, "can't be fenced"},

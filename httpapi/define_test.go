@@ -48,6 +48,7 @@ const (
 		POST /publish/batch
 		POST DELETE /holds
 		POST /holds/batch
+		POST /refunds
 		GET /retention/keys
 		POST /v1/logs
 		POST PUT /_bulk

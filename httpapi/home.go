@@ -38,6 +38,7 @@ Meters, which keep totals ready and enforce an event's "limits"
   GET /meters/{name}/history            explain one customer's balance
   POST, DELETE /holds                   reserve an event's amount, or release it
   POST /holds/batch                     reserve for several events
+  POST /refunds                         take back what an event has charged
 
 Logs from shippers
   POST /v1/logs                         OpenTelemetry's protocol

@@ -93,6 +93,7 @@ func (s *Server) newRoutes() []route {
 		{inboxPath, need{signature: true}, methods{"POST": s.webhook}},
 		{"/publish", publish, methods{"POST": s.publish}},
 		{"/publish/batch", publish, methods{"POST": s.publishBatch}},
+		{refundsPath, publish, methods{"POST": s.onNode(s.refund)}},
 		{"/events", read, methods{"GET": s.events}},
 		{"/events/{id}", read, methods{"GET": s.event}},
 		{"/aggregate", read, methods{"GET": s.timed(s.aggregate)}},

@@ -148,7 +148,7 @@ func TestPathsNeedARight(t *testing.T) {
 	const open, readAll = "", "read all"
 	needs := map[string]string{
 		"/": open, "/ui/{file}": open, "/openapi.json": open, "/livez": open, "/healthz": open, "/readyz": open, "/session": open, "/inbox/{name}": open,
-		"/publish": "publish", "/publish/batch": "publish", "/holds": "publish", "/holds/batch": "publish",
+		"/publish": "publish", "/publish/batch": "publish", "/holds": "publish", "/holds/batch": "publish", "/refunds": "publish",
 		"/backup": "admin", "/backup/reports": "admin", "/export/reports": "read",
 		"/events": "read", "/events/{id}": "read", "/aggregate": "read", "/topics": "read",
 		"/v1/logs": "publish", "/_bulk": "publish", "/elasticsearch": "publish", "/elasticsearch/{api}": "publish",

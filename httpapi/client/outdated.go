@@ -125,6 +125,9 @@ func asUnknownPath(t *target, r request, p *wire.Problem, answer error) error {
 		return &outdatedError{t, "use meters", answer}
 	case strings.HasPrefix(r.path, holdsPath):
 		return &outdatedError{t, "use holds", answer}
+	case r.path == refundsPath && !strings.Contains(p.Detail, "event_id"):
+		// Without the response, the error isn't an ErrNotFound, which would mean that nothing was charged.
+		return &outdatedError{t, "refund events", errors.ErrUnsupported}
 	case r.path == auditPath:
 		return &outdatedError{t, "list who changed what", answer}
 	case r.path == erasuresPath:

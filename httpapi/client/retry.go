@@ -44,6 +44,8 @@ type request struct {
 	reviewed bool
 	// events is the number of events that the request publishes, or of holds that it places.
 	events int
+	// isDryRun is set for a POST that changes nothing.
+	isDryRun bool
 	// isUrgent asks the node to let the events overtake bulk loads.
 	isUrgent bool
 	// isOutcome, if set, receives each problem, and reports whether it's the outcome of a single event or
@@ -69,7 +71,7 @@ type request struct {
 // remove. Erasing the same positions again does no harm, and neither does releasing a hold again.
 func (r *request) repeatable() bool {
 	isIdempotent := r.method != http.MethodPost && r.method != http.MethodDelete
-	return isIdempotent || r.events > 0 || r.lasting || r.path == erasuresPath ||
+	return isIdempotent || r.isDryRun || r.events > 0 || r.lasting || r.path == erasuresPath ||
 		strings.HasPrefix(r.path, holdsPath)
 }
 
@@ -149,7 +151,7 @@ func (c *Client) persist(ctx context.Context, r request, attempt func(*backoff) 
 		switch {
 		case err != nil && r.events > 0:
 			return publishError(err, maybeStored)
-		case err != nil && maybeStored && r.changes():
+		case err != nil && maybeStored && r.changes() && !r.isDryRun:
 			unsafe := r.method == http.MethodPost && !r.repeatable()
 			return &unknownError{last: err, operation: requestError(err), unsafe: unsafe}
 		case err != nil:

@@ -47,6 +47,9 @@ const (
 	CodeHeld         Code = "held"
 	CodeConflict     Code = "conflict"
 	CodeTooManyHolds Code = "too_many_holds"
+
+	CodeNoCharge       Code = "no_charge"
+	CodeNegativeCharge Code = "negative_charge"
 )
 
 // The outcomes of a failed request show whether its events were stored.
@@ -104,6 +107,8 @@ var errorKinds = []errorKind{
 	{oncelog.ErrInvalidQuery, http.StatusBadRequest, CodeInvalidQuery, "", false},
 	{oncelog.ErrTooManyGroups, http.StatusUnprocessableEntity, CodeTooManyGroups, "", false},
 	{oncelog.ErrInvalid, http.StatusUnprocessableEntity, CodeInvalidEvent, "", false},
+	{oncelog.ErrNoCharge, http.StatusUnprocessableEntity, CodeNoCharge, "", false},
+	{oncelog.ErrNegativeCharge, http.StatusUnprocessableEntity, CodeNegativeCharge, "", false},
 	{oncelog.ErrTooLarge, http.StatusRequestEntityTooLarge, CodeTooLarge, "", false},
 	{oncelog.ErrOverLimit, http.StatusPaymentRequired, CodeOverLimit, OutcomeNotApplied, false},
 	{oncelog.ErrAlreadyStored, http.StatusConflict, CodeStored, "", false},

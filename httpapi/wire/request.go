@@ -173,7 +173,7 @@ func checkValue(name string, value jsontext.Value, t reflect.Type) error {
 		if kind != jsontext.KindString {
 			return errors.New("must be a string")
 		}
-		if string(value) == `""` {
+		if string(value) == `""` && t != reflect.TypeFor[requiredText]() {
 			return emptyFaults[name]
 		}
 	default:
@@ -190,3 +190,6 @@ func checkValue(name string, value jsontext.Value, t reflect.Type) error {
 	}
 	return nil
 }
+
+// requiredText is a field that can't be left out, so the advice in emptyFaults doesn't apply to it.
+type requiredText string

@@ -167,6 +167,24 @@ func (s *State) Revisions() (all []oncelog.MeterRevision) {
 	return all
 }
 
+// revisionAt returns the index of the revision that applies to a position.
+func revisionAt(all []revision, id uint64) int {
+	i := len(all) - 1
+	for i > 0 && id <= all[i].After {
+		i--
+	}
+	return i
+}
+
+// PlanFor returns the plan that reads the event at a position, or nil if its revision lacks the event's topic.
+func (m *Meter) PlanFor(topic string, id uint64) *eval.MeterPlan {
+	all := m.allRevisions()
+	if r := &all[revisionAt(all, id)]; r.Topics.Match(topic) {
+		return r.plan
+	}
+	return nil
+}
+
 // pastGauge reads stored events as the meter has read them: each with the revision at its position.
 type pastGauge struct {
 	revisions []revision
@@ -181,10 +199,7 @@ func (m *Meter) newPastGauge() pastGauge {
 
 // read is like [eval.Gauge.Read], and also checks the topic.
 func (g *pastGauge) read(e *eval.Event, r *eval.Reading) bool {
-	i := len(g.revisions) - 1
-	for i > 0 && e.ID <= g.revisions[i].After {
-		i--
-	}
+	i := revisionAt(g.revisions, e.ID)
 	if !g.revisions[i].Topics.Match(string(e.Topic)) {
 		return false
 	}

@@ -27,6 +27,8 @@ type (
 	Reading = eval.Reading
 	// Gauge reads events for a meter.
 	Gauge = eval.Gauge
+	// Reversal builds a payload that takes back an event's amounts.
+	Reversal = eval.Reversal
 	// IndexFields turns the values of some fields into hashes, both for events and for conditions.
 	IndexFields = eval.IndexFields
 	// Offset is a zone's offset from UTC after a point in time.

@@ -111,6 +111,26 @@ func (s *Store) ReadRowsWithin(
 	return state, last, err
 }
 
+// RowCovers reports whether a row exists, and may contain the event at a position. Only a balance with statements knows
+// its first event. Any other row may have been forgotten and created again since.
+func (s *Store) RowCovers(m *meter.Meter, group eval.Group, window int64, id uint64) (bool, error) {
+	gen, err := s.retain()
+	if err != nil {
+		return false, err
+	}
+	defer s.drop(gen)
+
+	return iterate(gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (bool, error) {
+		value, err := valueIf(it.SeekPrefixGE(meter.AppendKey([]byte{kindRow}, m.Number, group, window)), it)
+		if value == nil || !m.Statements {
+			return value != nil, err
+		}
+		b := openBalance{isAccount: true}
+		_, err = b.parse(value)
+		return b.First <= id, err
+	})
+}
+
 // beginHeld visits the held sums of the selection's named group. It returns a function that does the same for the
 // group of the row with a key.
 func beginHeld(

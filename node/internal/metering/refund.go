@@ -1,0 +1,236 @@
+package metering
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// Refunding examines one refund. It only looks up keys and rows, and stores nothing. The node must have caught up.
+type Refunding struct {
+	// Refund is valid, and has its To.
+	oncelog.Refund
+	Store *store.Store
+	// MayRead returns an error if the caller may not read a meter. No result names such a meter, or depends on its rows or
+	// on the keys in its other topics.
+	MayRead func(*oncelog.Meter) error
+	// Original is nil if the event was removed or erased, and WhyGone is then the error for that.
+	Original *oncelog.Record
+	WhyGone  error
+}
+
+// Plan returns the receipt of an earlier refund. If there is none, the status is [oncelog.Refundable], and refund is the
+// event to publish.
+func (r *Refunding) Plan(ctx context.Context) (receipt oncelog.RefundReceipt, refund oncelog.Event, err error) {
+	earlier, err := r.findEarlier(ctx)
+	switch {
+	case err != nil:
+		return receipt, refund, err
+	case earlier.Status == oncelog.Duplicate:
+		receipt, err = r.Describe(ctx, earlier)
+		return receipt, refund, err
+	case r.Original == nil:
+		return receipt, refund, r.WhyGone
+	}
+	meters := r.meters()
+	if err := r.checkTopics(meters); err != nil {
+		return receipt, refund, err
+	}
+	charge, err := r.counted(meters, r.Original)
+	if err != nil {
+		return receipt, refund, err
+	}
+	if err := charge.checkCharge(r.To); err != nil {
+		return receipt, refund, err
+	}
+	planned, obstacle := planRefund(r.Original, charge, r.To)
+	if obstacle != nil {
+		return receipt, refund, cmp.Or(r.MayRead(&obstacle.meter.Meter.Meter), whyNotUndone(obstacle, &planned))
+	}
+	receipt = oncelog.RefundReceipt{Key: planned.Key(), Status: oncelog.Refundable, Amounts: effectsOn(meters, &planned).losses()}
+	return receipt, planned.Event, nil
+}
+
+// meters returns the meters that have a sum, and the refund's topic.
+func (r *Refunding) meters() (summing []*meter.State) {
+	all := r.Store.Meters()
+	for i := range all {
+		if m := &all[i]; m.Topics.Match(r.To) && (m.Sum != "" || len(m.Also.Sum) > 0) {
+			summing = append(summing, m)
+		}
+	}
+	return summing
+}
+
+func (r *Refunding) checkTopics(meters []*meter.State) error {
+	if slices.ContainsFunc(r.Store.Meters(), func(m meter.State) bool { return m.Grants == r.To }) {
+		return cannotRefund("the topic %q has a balance's grants; refund to one of its topics for usage", r.To)
+	}
+	if !slices.ContainsFunc(meters, func(m *meter.State) bool { return m.Topics.Match(r.Topic) }) {
+		return cannotRefund("no meter with a sum has both of the topics %q and %q; "+
+			"add %[2]q to the meters that bill, or name their topic for refunds", r.Topic, r.To)
+	}
+	return nil
+}
+
+// counted returns the effects of a stored event that the meters' rows still contain.
+func (r *Refunding) counted(meters []*meter.State, event *oncelog.Record) (effects, error) {
+	all := effectsOn(meters, event)
+	for i, e := range all {
+		if e.sums == nil {
+			continue
+		}
+		m := e.meter
+		if err := cmp.Or(r.MayRead(&m.Meter.Meter), checkReady(m)); err != nil {
+			return nil, err
+		}
+		if m.IsBalance() && !m.Statements {
+			return nil, cannotRefund("the balance %s follows the rules of version 0.5.0, so its charges are unknown; "+
+				"grant credit instead, or replace it with a balance that is built from its events", m.Name)
+		}
+		isCounted, err := r.Store.RowCovers(m.Meter, e.group, e.window, event.ID)
+		if err != nil {
+			return nil, err
+		}
+		if !isCounted {
+			all[i].sums = nil
+			all[i].isForgotten = !m.IsBalance()
+		}
+	}
+	return all, nil
+}
+
+// findEarlier returns the receipt of a duplicate if the original has a refund, and otherwise the zero receipt. It goes by
+// keys, because they outlive their events.
+func (r *Refunding) findEarlier(ctx context.Context) (none oncelog.Receipt, err error) {
+	topics, err := r.affectedTopics()
+	if err != nil {
+		return none, err
+	}
+	own := refundID(r.Key)
+	// The manual has also suggested the other two keys.
+	for _, eventID := range []string{own, "/refund/" + r.EventID, r.EventID + "/cancel"} {
+		for _, topic := range topics {
+			key := oncelog.Key{Topic: topic, EventID: eventID}
+			id, err := r.positionOf(key)
+			if err != nil {
+				return none, err
+			}
+			if id == 0 {
+				continue
+			}
+			isOther := false
+			if eventID != own {
+				isOther, err = r.isAboutOtherCharge(ctx, key)
+			}
+			if err != nil || !isOther {
+				return oncelog.Receipt{Key: key, Status: oncelog.Duplicate, ID: id}, err
+			}
+		}
+	}
+	o, _, err := r.Store.Lookup(&oncelog.Event{Topic: r.To, EventID: own})
+	if o.IsRefused() {
+		return none, ErrRefundRefused
+	}
+	return none, err
+}
+
+// ErrRefundRefused is the error for a refund whose key has been refused.
+var ErrRefundRefused = cannotRefund("an event with the refund's key was refused because of a limit, which is final; " +
+	"refund to another topic of the same meters, or grant credit")
+
+// affectedTopics returns the refund's topic, and all topics of the meters that may have counted the original.
+func (r *Refunding) affectedTopics() ([]string, error) {
+	patterns := oncelog.TopicPatterns{}
+	for _, m := range r.meters() {
+		if !m.Topics.Match(r.Topic) || r.Original != nil && effectOn(m, r.Original).sums == nil {
+			continue
+		}
+		if err := r.MayRead(&m.Meter.Meter); err != nil {
+			return nil, err
+		}
+		patterns = append(patterns, m.Topics...)
+	}
+	others := slices.DeleteFunc(r.Store.TopicNames(patterns, math.MaxInt), func(topic string) bool { return topic == r.To })
+	return append([]string{r.To}, others...), nil
+}
+
+// isAboutOtherCharge reports whether a key such as r1/cancel belongs to a charge, or to the refund of its own topic's r1.
+func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bool, error) {
+	keys := []oncelog.Key{key}
+	if key.Topic != r.Topic && key.Topic != r.To {
+		keys = append(keys, oncelog.Key{Topic: key.Topic, EventID: r.EventID})
+	}
+	for _, key := range keys {
+		event, err := r.read(ctx, key)
+		if err != nil {
+			return false, err
+		}
+		if event == nil {
+			continue
+		}
+		all := effectsOn(r.meters(), event)
+		if slices.ContainsFunc(all, effect.raises) && !slices.ContainsFunc(all, effect.lowers) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// Describe returns the receipt for a refund that this node has applied. It reads the amounts from the stored event, which
+// may be someone else's, or may have raced with a change of a meter.
+func (r *Refunding) Describe(ctx context.Context, stored oncelog.Receipt) (oncelog.RefundReceipt, error) {
+	receipt := oncelog.RefundReceipt{Key: stored.Key, Status: stored.Status, ID: stored.ID}
+	event, err := r.read(ctx, stored.Key)
+	if event == nil {
+		return receipt, err
+	}
+	meters := slices.DeleteFunc(r.meters(), func(m *meter.State) bool { return r.MayRead(&m.Meter.Meter) != nil })
+	refund, err := r.counted(meters, event)
+	if err != nil {
+		return receipt, err
+	}
+	receipt.Amounts = refund.losses()
+	if r.Original == nil {
+		return receipt, nil
+	}
+	charge, err := r.counted(meters, r.Original)
+	for i, e := range charge {
+		if !refund[i].undoes(e) {
+			receipt.Warnings = append(receipt.Warnings, oncelog.Warning{Code: oncelog.WarnRefundDiffers, Detail: fmt.Sprintf(
+				"in the meter %s, the refund (event %d) doesn't match the charge (event %d); compare them, and publish the difference",
+				e.meter.Name, event.ID, r.Original.ID)})
+		}
+	}
+	return receipt, err
+}
+
+// positionOf returns the position at which an event was stored, or 0.
+func (r *Refunding) positionOf(key oncelog.Key) (uint64, error) {
+	if len(key.EventID) > oncelog.MaxNameBytes {
+		return 0, nil
+	}
+	o, _, err := r.Store.Lookup(&oncelog.Event{Topic: key.Topic, EventID: key.EventID})
+	// A key appears a moment before its event can be read, which would then seem to be gone.
+	if o.ID > r.Store.LastID() {
+		return 0, err
+	}
+	return o.ID, err
+}
+
+// read returns the event with a key, or nil if the log doesn't have it.
+func (r *Refunding) read(ctx context.Context, key oncelog.Key) (event *oncelog.Record, _ error) {
+	for record, err := range r.Store.Events(ctx, oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID, Limit: 1}) {
+		if err != nil {
+			return nil, err
+		}
+		event = &record
+	}
+	return event, nil
+}

@@ -72,7 +72,12 @@ type FieldError struct {
 	Pointer string
 	// Detail continues the sentence that starts with the pointer, such as "must not be empty".
 	Detail string
+	// Code is [FieldTooOld] or "". Later versions may add codes, and nodes up to version 0.10.0 send none.
+	Code string
 }
+
+// FieldTooOld is the [FieldError.Code] of a timestamp that is too old to check for duplicates; see [RetentionRule.KeepKeys].
+const FieldTooOld = "too_old"
 
 // ValidationError lists the errors of all fields. It matches [ErrInvalid].
 type ValidationError struct {

@@ -219,7 +219,7 @@ func cloudEventError(err error) error {
 	}
 	faults := make([]oncelog.FieldError, len(invalid.Fields))
 	for i, f := range invalid.Fields {
-		faults[i] = oncelog.FieldError{Pointer: cloudEventPointer(f.Pointer), Detail: f.Detail}
+		faults[i] = oncelog.FieldError{Pointer: cloudEventPointer(f.Pointer), Detail: f.Detail, Code: f.Code}
 	}
 	return withFieldErrors(err, faults)
 }

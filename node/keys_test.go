@@ -84,12 +84,13 @@ func TestAnUnchangedRetryIsNeverStoredAgain(t *testing.T) {
 		a.want("GET /topics", "", 200, `"keys":0,"key_horizon":"2026-03-10T00:00:00Z"`)
 		before, fresh := a.n.group.Store.Progress().Counters, dated(usageJSON("new", `{}`, ""), a.clock.now())
 		const tooOld = "is too old to check for duplicates; the event may have been stored before"
-		a.want("POST /publish", retry, 422, `"/timestamp"`, tooOld)
+		const code = `"code":"too_old"`
+		a.want("POST /publish", retry, 422, `"/timestamp"`, tooOld, code)
 		a.want("POST /publish\nPrefer: respond-async", retry, 422, tooOld)
-		a.want("POST /publish/batch", "["+fresh+","+retry+"]", 422, `"/1/timestamp"`)
+		a.want("POST /publish/batch", "["+fresh+","+retry+"]", 422, `"/1/timestamp"`, code)
 		a.want("POST /publish", dated(retry, a.clock.now().Add(25*time.Hour)), 422, "more than a day ahead")
 		a.want("POST /publish\nContent-Type: application/cloudevents+json",
-			`{"specversion":"1.0","type":"usage","source":"s","id":"1","time":"2026-03-10T00:00:00Z"}`, 422, `"/time"`)
+			`{"specversion":"1.0","type":"usage","source":"s","id":"1","time":"2026-03-10T00:00:00Z"}`, 422, `"/time"`, code)
 		a.want("GET /events?topic=usage&event_id=e0&whole=1", "", 410, `"key_horizon":"2026-03-10T00:00:00Z"`)
 		// This event has passed the node's check just before the drop.
 		pieces := ingest.Split([]oncelog.Event{usageEvent("e0", "acme", 0, "")}, time.Now().Add(time.Minute))
@@ -98,7 +99,7 @@ func TestAnUnchangedRetryIsNeverStoredAgain(t *testing.T) {
 		require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
 		require.Equal(t, before, a.n.group.Store.Progress().Counters)
 
-		a.want("POST /publish/batch\nContent-Type: application/x-ndjson", retry+"\n"+fresh+"\n", 200, tooOld, `"stored"`)
+		a.want("POST /publish/batch\nContent-Type: application/x-ndjson", retry+"\n"+fresh+"\n", 200, tooOld, code, `"stored"`)
 		a.want("POST /publish", usageJSON("new", `{}`, ""), 200, `"duplicate"`)
 		a.want("POST /publish", dated(usageJSON("e1", `{}`, ""), a.clock.now()), 200, `"stored"`)
 		a.want("PUT /meters/wallet", `{"topics":["a"],"sum":"n","grants":"usage","after":10002}`, 409, "have expired")

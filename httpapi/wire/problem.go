@@ -279,6 +279,7 @@ type problemMembers struct {
 type faultDocument struct {
 	Pointer string `json:"pointer"`
 	Detail  string `json:"detail"`
+	Code    string `json:"code,omitzero"`
 }
 
 func (p *Problem) members() problemMembers {

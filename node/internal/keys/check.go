@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	// "oncelog publish" of version 0.10.0 recognizes this fault by its words up to the semicolon.
 	tooOld = "is too old to check for duplicates; the event may have been stored before. " +
 		"This topic's keys have expired up to %s, so only publish it with a later timestamp if you know that it's new"
 	tooFarAhead = "is more than a day ahead, which would keep this topic's keys from expiring; check the sender's clock"
@@ -138,6 +139,7 @@ func (s suspect) fault() oncelog.FieldError {
 	fault := oncelog.FieldError{Pointer: fmt.Sprintf("/%d/timestamp", s.index), Detail: tooFarAhead}
 	if !s.isAhead() {
 		fault.Detail = fmt.Sprintf(tooOld, s.horizon.Format(time.RFC3339Nano))
+		fault.Code = oncelog.FieldTooOld
 	}
 	return fault
 }

@@ -227,7 +227,7 @@ func (p *publication) rejectedEvents(err error, b eventfile.Batch) map[int]*even
 	for _, field := range problem.Errors {
 		index, name, _ := strings.Cut(strings.TrimPrefix(field.Pointer, "/"), "/")
 		if i, err := strconv.Atoi(index); err == nil && i >= 0 && i < len(b.Events) {
-			faults[i] = append(faults[i], oncelog.FieldError{Pointer: "/" + name, Detail: field.Detail})
+			faults[i] = append(faults[i], oncelog.FieldError{Pointer: "/" + name, Detail: field.Detail, Code: field.Code})
 		}
 	}
 	rejected := make(map[int]*eventfile.LineError)
@@ -250,11 +250,18 @@ func (p *publication) rejection(e *oncelog.Event, faults []oncelog.FieldError) e
 		texts = append(texts, advice)
 	}
 	err := errors.New("the node rejects " + strings.Join(texts, "; "))
-	// The nodes have no code for this fault, but all versions use these words.
-	if faults[0].Pointer == "/timestamp" && strings.HasPrefix(faults[0].Detail, "is too old to check for duplicates") {
+	if isTooOld(faults[0]) {
 		return tooOldError{err}
 	}
 	return err
+}
+
+func isTooOld(f oncelog.FieldError) bool {
+	if f.Code != "" {
+		return f.Code == oncelog.FieldTooOld
+	}
+	// Nodes up to version 0.10.0 send no code.
+	return f.Pointer == "/timestamp" && strings.HasPrefix(f.Detail, "is too old to check for duplicates")
 }
 
 // tooOldError is the rejection of an event from before its topic's key horizon.

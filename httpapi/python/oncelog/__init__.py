@@ -20,6 +20,7 @@ from ._hold import AsyncHold
 from ._json import dumps, loads_exactly as loads
 from ._period import Period, period
 from ._queries import Totals
+from ._refunds import RefundReceipt
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
 )
@@ -50,6 +51,7 @@ __all__ = [
     "Period",
     "PeriodUsage",
     "Receipt",
+    "RefundReceipt",
     "Row",
     "Statement",
     "StatementRow",

@@ -11,6 +11,7 @@ from ._client import AsyncClient
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Pages, Totals
+from ._refunds import RefundReceipt
 from ._runtime import Threads, run
 from ._statements import History, PartialHistory, Statement
 from ._thresholds import Numbers, Thresholds
@@ -72,6 +73,14 @@ class Client:
         """
         return Hold(run(self._client.hold(
             topic, payload, limits=limits, event_id=event_id, timestamp=timestamp, source=source, ttl=ttl)))
+
+    def refund(self, topic: str, event_id: str, *, to: str = "refund", dry_run: bool = False) -> RefundReceipt:
+        """Take back what an event has added to each meter with the topic `to`. It's safe to repeat.
+
+        Check the receipt's warnings. Raises Invalid if the event isn't stored or can't be refunded. If it has
+        charged nothing, the error's problem["code"] is "no_charge".
+        """
+        return run(self._client.refund(topic, event_id, to=to, dry_run=dry_run))
 
     def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,

@@ -14,6 +14,7 @@ from ._json import loads
 from ._nodes import Nodes
 from ._queries import Pages, Totals, conditions, names, select
 from ._queue import Call
+from ._refunds import RefundReceipt, read_refund
 from ._runtime import Runtime, Tasks
 from ._statements import History, PartialHistory, Statement, read_history, read_partial_history, read_statement
 from ._thresholds import Numbers, Thresholds, numbers, read_thresholds, thresholds_path
@@ -58,6 +59,10 @@ class AsyncClient:
         """Use it as `async with log.hold(...) as hold`, or as `hold = await log.hold(...)`."""
         event = dict(topic=topic, payload=payload, event_id=event_id, timestamp=timestamp, source=source)
         return PendingHold(AsyncHold(self._nodes, complete(event, self._source), limits, ttl)._place())
+
+    async def refund(self, topic: str, event_id: str, *, to: str = "refund", dry_run: bool = False) -> RefundReceipt:
+        body = encode(dict(topic=topic, event_id=event_id, to=to, dry_run=dry_run))
+        return await Call(self._nodes, "POST", "/refunds", body).run(read_refund)
 
     async def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,

@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -21,6 +21,13 @@ export declare class Client {
      * Throws OverLimit if it doesn't fit, and AlreadyStored or AlreadyHeld for a repeated request.
      */
     hold(topic: string, payload: Payload, options: HoldOptions): Promise<Hold>;
+    /**
+     * Takes back what an event has added to each meter with the topic `to`. It's safe to repeat.
+     *
+     * Check the receipt's warnings. Throws Invalid if the event isn't stored or can't be refunded. If it has charged
+     * nothing, the error's `problem.code` is "no_charge".
+     */
+    refund(topic: string, eventId: string, options?: RefundOptions): Promise<RefundReceipt>;
     /**
      * Creates a meter unless it exists, and waits until it has counted the stored events.
      *

@@ -46,6 +46,23 @@ export class Client {
         return Hold.place(this.#cluster, this.#event(topic, payload, others), ttl, others.signal);
     }
     /**
+     * Takes back what an event has added to each meter with the topic `to`. It's safe to repeat.
+     *
+     * Check the receipt's warnings. Throws Invalid if the event isn't stored or can't be refunded. If it has charged
+     * nothing, the error's `problem.code` is "no_charge".
+     */
+    async refund(topic, eventId, options = {}) {
+        const { to, dryRun, ...unknown } = options;
+        rejectUnknown(unknown);
+        const body = stringify({ topic, event_id: eventId, to, dry_run: dryRun });
+        return new Call(this.#cluster, { method: "POST", path: "/refunds", body }).run(({ text }) => {
+            const { event_id, ...receipt } = JSON.parse(text);
+            if (!event_id)
+                throw new Error("the response isn't a receipt");
+            return { amounts: {}, warnings: [], ...receipt, eventId: event_id };
+        });
+    }
+    /**
      * Creates a meter unless it exists, and waits until it has counted the stored events.
      *
      * Throws Invalid if the meter has another definition, or can't be built.

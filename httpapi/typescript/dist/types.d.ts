@@ -46,6 +46,26 @@ export interface HoldOptions extends PublishOptions {
     /** How many seconds the hold lasts. The default is five minutes. */
     ttl?: number | string | undefined;
 }
+export interface RefundOptions {
+    /** The refund's topic. The default is "refund". */
+    to?: string | undefined;
+    /** Stores nothing, and returns the status "refundable" instead of "stored". */
+    dryRun?: boolean | undefined;
+}
+/** What became of a refund. `topic`, `eventId` and `id` are the refund's own, not the original's. */
+export interface RefundReceipt {
+    status: "stored" | "duplicate" | "refundable";
+    topic: string;
+    eventId: string;
+    id?: number;
+    /** What each meter's sum loses. It's empty if the refund has been removed since. */
+    amounts: Amounts;
+    /** One for each meter where the stored refund differs from the charge. */
+    warnings: {
+        code: string;
+        detail: string;
+    }[];
+}
 /** A whole event, with the API's field names. */
 export interface NewEvent {
     topic: string;

@@ -13,7 +13,7 @@ import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.j
 import type {
   AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
   MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions,
-  Receipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds, Totals,
+  Receipt, RefundOptions, RefundReceipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -54,6 +54,23 @@ export class Client {
   async hold(topic: string, payload: Payload, options: HoldOptions): Promise<Hold> {
     const { ttl, ...others } = { ...options };
     return Hold.place(this.#cluster, this.#event(topic, payload, others), ttl, others.signal);
+  }
+
+  /**
+   * Takes back what an event has added to each meter with the topic `to`. It's safe to repeat.
+   *
+   * Check the receipt's warnings. Throws Invalid if the event isn't stored or can't be refunded. If it has charged
+   * nothing, the error's `problem.code` is "no_charge".
+   */
+  async refund(topic: string, eventId: string, options: RefundOptions = {}): Promise<RefundReceipt> {
+    const { to, dryRun, ...unknown } = options;
+    rejectUnknown(unknown);
+    const body = stringify({ topic, event_id: eventId, to, dry_run: dryRun });
+    return new Call(this.#cluster, { method: "POST", path: "/refunds", body }).run(({ text }) => {
+      const { event_id, ...receipt } = JSON.parse(text);
+      if (!event_id) throw new Error("the response isn't a receipt");
+      return { amounts: {}, warnings: [], ...receipt, eventId: event_id };
+    });
   }
 
   /**

@@ -1,0 +1,46 @@
+//go:build long
+
+package packages
+
+import "testing"
+
+// chargeOnce stores the charge r1 in a new meter, and returns the meter's topic for refunds.
+func (s *scene) chargeOnce() (to string) {
+	to = s.name + ".refund"
+	s.log.call("create_meter", s.name, with{"topics": []string{s.name, to}, "sum": "usd"}).ok()
+	s.log.call("publish", s.name, obj{"usd": "0.3333333333333333333333333333333"}, with{"event_id": "r1"}).stores()
+	return to
+}
+
+func TestRefunds(t *testing.T) {
+	each(t, func(s *scene) {
+		to := s.chargeOnce()
+		const receipt = `{"status":%q,"topic":%q,"amounts":{%q:"0.3333333333333333333333333333333"},"warnings":[]}`
+		s.log.call("refund", s.name, "r1", with{"to": to, "dry_run": true}).returns(text(receipt, "refundable", to, s.name))
+		for _, status := range []string{"stored", "duplicate"} {
+			s.log.call("refund", s.name, "r1", with{"to": to}).returns(text(receipt, status, to, s.name))
+		}
+		s.log.call("meter_totals", s.name).returns(`{"rows":[{"count":2,"sum":{"usd":"0"}}]}`)
+
+		s.log.call("refund", s.name, "r2", with{"to": to}).fails("Invalid", "event_id").has(`{"problem":{"code":"not_found"}}`)
+		s.log.call("publish", s.name, obj{"usd": 5}, with{"event_id": "r2"}).stores()
+		s.log.call("publish", s.name, obj{"usd": -2}, with{"event_id": "r2/cancel"}).stores()
+		s.log.call("refund", s.name, "r2", with{"to": to}).
+			returns(`{"status":"duplicate","event_id":"r2/cancel","warnings":[{"code":"refund_differs"}]}`)
+	})
+}
+
+func TestARefundDuringAnUpgrade(t *testing.T) {
+	each(t, func(s *scene) {
+		to := with{"to": s.chargeOnce()}
+		older := respond(404, `{"code":"not_found","detail":"there is no path \"/refunds\""}`)
+		s.front.set(older)
+		s.log.call("refund", s.name, "r1", to).fails("Invalid", "upgrade")
+		s.front.set(oneNode(older))
+		s.log.call("refund", s.name, "r1", to).ok()
+
+		// After a lost response, older nodes don't prove that the call has failed.
+		s.front.set(inTurn(lose, older, older, older, older, pass))
+		s.log.call("refund", s.name, "r1", to).returns(`{"status":"duplicate"}`)
+	})
+}

@@ -65,6 +65,8 @@ class AWallet(unittest.TestCase):
         totals = self.log.meter_statement("wallet").totals
         self.assertEqual(totals["unmatched_refunds"], 0)
         self.take_back_with_other_fields()
+        self.stop_for_an_unknown_field()
+        self.leave_another_product_alone()
 
     def start_with_expired_events(self):
         shell("bin/oncelog meter create wallet --topic usage --sum usd --by customer --grants grant")
@@ -81,7 +83,7 @@ class AWallet(unittest.TestCase):
 
         # A refund that the balance wouldn't count must not use up its key.
         self.use("acme/" + "x" * 250, usd=Decimal("0.1"))
-        self.assertRegex(follow("Take back wrong charges", status=1), "not refunded: event 5, amount 0.1: .*wallet")
+        self.assertRegex(follow("Take back wrong charges", status=1), 'wallet lacks the topic "refund"')
         self.use("acme/refunded-earlier", usd=7)
         self.use("/refund/acme/refunded-earlier", usd=-7)
         self.expect(acme="89.9", bolt="10")
@@ -123,7 +125,7 @@ class AWallet(unittest.TestCase):
             refund_in_javascript("acme", key)
         for _ in range(2):
             printed = follow("Take back wrong charges")
-            self.assertEqual(printed, "refunds: 7, total: 13.4433333333333333333333333333333\n")
+            self.assertEqual(printed, "refunds: 9, total: 26.4433333333333333333333333333333\n")
             self.expect(acme="87", bolt="10")
         self.assertRegex(shell("python3 docs/examples/refund.py 2026-12-20T08:00Z 2026-12-20T09:00Z usd=9"),
                          "no refunds\nwarning: .*retention")
@@ -141,18 +143,18 @@ class AWallet(unittest.TestCase):
 
     def refund_under_conditions_on_aliases(self):
         shell("bin/oncelog meter change wallet --alias usd=price.net,usd=cost --where ''")
-        self.use("acme/now-excluded", LATER, cost=7, status=500)
+        self.use("acme/now-excluded", LATER, cost=7, region="us")
         [excluded] = self.log.events(event_id="acme/now-excluded", topics="usage")
-        shell("bin/oncelog meter change wallet --where 'status!=500' --where 'cost<1000' --where 'price.unit!=EUR'")
+        shell("bin/oncelog meter change wallet --where 'region=eu' --where 'cost<1000' --where 'price.unit!=EUR'")
         for language in ("python", "javascript"):
-            self.use(f"acme/{language}", LATER, cost=5)
-            self.use(f"acme/nested-{language}", LATER, cost=1, price={"net": 2, "unit": "USD"})
+            self.use(f"acme/{language}", LATER, cost=5, region="eu")
+            self.use(f"acme/nested-{language}", LATER, cost=1, price={"net": 2, "unit": "USD"}, region="eu")
         self.expect(acme="61", bolt="10")
         for key in ("javascript", "nested-javascript"):
             refund_in_javascript("acme", key)
         self.expect(acme="68", bolt="10")
         printed = shell(f"python3 docs/examples/refund.py {LATER} 2028-01-01", status=1)
-        failure = f"not refunded: event {excluded['id']}, amount 7: .*conditions.*\n"
+        failure = f"not refunded: event {excluded['id']}: .*wallet.*\n"
         self.assertCountEqual(re.sub(failure, "failure\n", printed).splitlines(), ["refunds: 4, total: 14", "failure"])
         self.expect(acme="75", bolt="10")
 
@@ -169,6 +171,31 @@ class AWallet(unittest.TestCase):
         printed = shell("""sed 's/"wallet"/"teams"/' docs/examples/refund.py | python3 - 2026-12-20 2026-12-21""")
         self.assertEqual(printed, "refunds: 2, total: 3\n")
         self.assertEqual([row["credit"] for row in self.log.meter_totals("teams").rows], [0, 0])
+
+    def stop_for_an_unknown_field(self):
+        script = "python3 docs/examples/refund.py 2026-11-01 2026-11-02 "
+        self.use("acme/good", "2026-11-01", usd=1, status=200, **{"a=b": 1, "c/d": 1, "tags": ["x"]})
+        self.use("acme/bad", "2026-11-01", usd=2, status=500)
+        for conditions in ("'staus!=200'", "'!staus'", "status=500 --dry-run", "'/payload/status~1x != 200'"):
+            self.assertIn("no event in this range has the field", shell(script + conditions, status=1))
+        self.expect(acme="79", bolt="10")
+        conditions = shlex.join(["status != 200", '!"a=b"', "/payload/c~1d!=1", "tags[]!=x"])
+        self.assertIn("refunds: 1, total: 2\n", shell(script + conditions))
+        self.expect(acme="81", bolt="10")
+
+    def leave_another_product_alone(self):
+        shell("bin/oncelog schema remove usage")
+        self.log.create_meter("images", topics=["usage", "refund"], sum="images")
+        self.use("acme/image", "2026-11-05", images=3)
+        self.use("acme/canceled", "2026-11-05", usd=5)
+        self.log.publish("usage", {"customer": "acme", "usd": -4}, event_id="acme/canceled/cancel",
+                         timestamp="2026-11-05")
+        self.assertRegex(shell("python3 docs/examples/refund.py 2026-11-05 2026-11-06"),
+                         "(?s)refunds: 1, total: 4\n.*warning: in the meter wallet")
+        for key in ("image", "canceled"):
+            refund_in_javascript("acme", key)
+        self.assertEqual(self.log.meter_totals("images").rows[0]["sum"], {"images": 3})
+        self.expect(acme="80", bolt="10")
 
 
 unittest.main(warnings="ignore")

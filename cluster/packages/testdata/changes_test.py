@@ -30,9 +30,7 @@ def shell(commands, status=0):
 
 
 def follow(heading, status=0):
-    commands = re.search(f"# {heading}\n.*?```sh\n(.*?)```", GUIDE, re.S)[1]
-    # A person would be asked about the older refund, which the new schema would reject.
-    return shell(commands.replace("schema set", "schema set --yes"), status)
+    return shell(re.search(f"# {heading}\n.*?```sh\n(.*?)```", GUIDE, re.S)[1], status)
 
 
 def refund_in_javascript(customer, key):
@@ -105,6 +103,10 @@ class AWallet(unittest.TestCase):
         self.use("bolt/free", cost=50)
         held = self.log.hold("usage", {"customer": "bolt", "usd": 5}, event_id="bolt/held", timestamp=WRONG,
                              limits={"wallet": 0})
+        schema = re.search("# Rename the amount\n.*?```json\n(.*?)```", GUIDE, re.S)[1]
+        for topic in ("usage", "batch"):
+            # A person would be asked about the older refund, which the new schema would reject.
+            shell(f"echo '{schema}' | bin/oncelog schema set --yes {topic} -")
         follow("Rename the amount")
         held.settle({"cost": Decimal("0.3333333333333333333333333333333")})
         self.use("bolt/old-server", usd=2)

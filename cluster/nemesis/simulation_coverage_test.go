@@ -77,6 +77,7 @@ func (w *workload) clientStates() counts {
 		"a retry's key has expired":          w.shipper.tooOld,
 		"a worker repeats an event":          w.team.repeated,
 		"a rebuilt balance is read":          w.wallets.rebuiltReads,
+		"a refund's outcome is unknown":      int(w.refunds.unknown.Load()),
 		"a query uses the index":             w.lookups.compared,
 		"a total uses columns":               w.reports.covered,
 		"a restore is compared":              w.restores.compared,

@@ -51,6 +51,7 @@ func plainPlan(t *testing.T, features ...string) plan {
 // worstFaults has the fault that threatens a feature most. Chance alone would rarely bring the two together.
 var worstFaults = map[string]string{
 	"retention": "all clocks jump", "keys": "wrong clock", "rates": "wrong clock", "holds": "handover", "backups": "replace",
+	"refunds": "replies to clients lost",
 }
 
 func randomPlan(seed uint64) plan {
@@ -64,7 +65,8 @@ func randomPlan(seed uint64) plan {
 	p.size.pause = oneOf(random, 2*time.Second, 6*time.Second, 12*time.Second)
 	// Neighboring seeds have different main features, so that about a dozen seeds have them all.
 	all := new(workload).allFeatures()
-	main := all[seed%uint64(len(all))]
+	turn, place := seed/uint64(len(all)), seed%uint64(len(all))
+	main := all[place]
 	p.features = []string{main.name}
 	for _, f := range pick(random, oneOf(random, 0, 0, 1, 2), all) {
 		if f.name != main.name {
@@ -76,7 +78,8 @@ func randomPlan(seed uint64) plan {
 		possible = nodeFaults
 		p.foundingFaults = 0
 	}
-	p.hasTestClock = seed%4 == 3 && !slices.Contains(p.features, "backups")
+	// Each main feature gets the clock in every fourth turn, whatever the number of features.
+	p.hasTestClock = (turn+place)%4 == 3 && !slices.Contains(p.features, "backups")
 	if p.hasTestClock {
 		possible = slices.DeleteFunc(slices.Clone(possible), func(f simulatedFault) bool { return strings.Contains(f.name, "clock") })
 	}

@@ -40,6 +40,7 @@ type workload struct {
 	rates      *rates
 	shipper    *shipper
 	aging      *aging
+	refunds    *refunds
 	team       *team
 	restores   *restores
 	// notices is nil unless the meters have thresholds.
@@ -56,7 +57,8 @@ func newWorkload(t *testing.T, tr *traffic, c *cluster.Cluster, dir string, note
 	w.rates = &rates{asker: tr.asker(w.reports.name + 1)}
 	w.shipper = &shipper{asker: tr.asker(w.rates.name + 1 + racers)}
 	w.aging = &aging{asker: tr.asker(w.shipper.name + 1 + loaders)}
-	w.team = &team{asker: tr.asker(w.aging.name + 1), cluster: c}
+	w.refunds = &refunds{asker: tr.asker(w.aging.name + 1)}
+	w.team = &team{asker: tr.asker(w.refunds.name + 1 + refunders), cluster: c}
 	w.restores = &restores{workload: w, random: rand.New(rand.NewPCG(tr.seed, 3))}
 	t.Cleanup(func() { w.keepHistory(t) })
 	return w
@@ -96,6 +98,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "bulk", run: func(ctx context.Context) { w.traffic.loadInBursts(ctx, w.shipper.name+1) }},
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},
+		{name: "refunds", start: w.refunds.start, run: w.refunds.run, finish: w.refunds.finish, check: w.refunds.requireRefundedOnce},
 	}
 }
 

@@ -62,6 +62,9 @@ func TestRollingUpgrade(t *testing.T) {
 			if earlier == releases.BeforeBalances {
 				t.Run("balances wait for all nodes", func(t *testing.T) { requireNoBalances(t, c, this) })
 			}
+			if earlier.Version == "0.10.0" {
+				t.Run("refunds need one upgraded node", func(t *testing.T) { requireRefundsAtOneNode(t, c, this) })
+			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
 				if earlier != releases.First {
 					t.Run("both compute the same digest", func(t *testing.T) { requireSameVerdict(t, c, this, released) })
@@ -70,6 +73,32 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		})
 	}
+}
+
+// requireRefundsAtOneNode upgrades one node. A refund is an ordinary event, so the others only have to store it.
+func requireRefundsAtOneNode(t *testing.T, c *cluster.Cluster, this string) {
+	t.Helper()
+	ctx, upgraded, charge := t.Context(), c.Nodes()[0], rig.Event("charge", "r1")
+	charge.Payload = []byte(`{"usd":10}`)
+	log, err := c.Client()
+	require.NoError(t, err)
+	defer log.Close()
+	_, err = log.CreateMeter(ctx, oncelog.Meter{Name: "bill", Topics: []string{"charge", "refund"}, Sum: "usd"})
+	require.NoError(t, err)
+	_, err = log.Publish(ctx, charge)
+	require.NoError(t, err)
+	_, err = log.Refund(ctx, oncelog.Refund{Key: charge.Key()})
+	require.ErrorContains(t, err, "can't refund events: upgrade it")
+	require.NotErrorIs(t, err, oncelog.ErrNotFound, "that would mean that nothing was charged")
+
+	require.NoError(t, upgraded.Stop(ctx))
+	rig.Spec(upgraded).Binary = this
+	require.NoError(t, c.Start(ctx))
+	receipt, err := log.Refund(ctx, oncelog.Refund{Key: charge.Key()})
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"bill": "10"}, receipt.Amounts)
+	_, err = log.Refund(ctx, oncelog.Refund{Key: oncelog.Key{Topic: "charge", EventID: "r2"}, DryRun: true})
+	require.ErrorIs(t, err, oncelog.ErrNotFound)
 }
 
 // requireSameVerdict has two programs verify the data directory of a node that is stopped for that.

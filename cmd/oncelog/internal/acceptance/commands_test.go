@@ -60,7 +60,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	failing.end()
 	anything := filepath.Join(dir, "schema.json")
 	require.NoError(t, os.WriteFile(anything, []byte("{}"), 0o600))
-	good(t, "", strings.Fields("meter create funds --topic spent --sum usd --by customer --grants bought "+target)...)
+	good(t, "", strings.Fields("meter create funds --topic spent,refund --sum usd --by customer --grants bought "+target)...)
 	good(t, "", "publish", "--topic", "spent", `{"customer":"acme","usd":1}`, target)
 
 	// These commands need several nodes, a stopped one, a secret or rclone, so their own tests decode their JSON.
@@ -119,6 +119,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"meter statement", "funds " + target},
 		{"meter thresholds", "funds --notices billing --balance 2 " + target},
 		{"meter change", "funds --protect " + target},
+		{"refund", "--topic spent --where customer=acme --yes " + target},
 	} {
 		requireJSON(t, good(t, "", strings.Fields(tc[0]+" --output json "+tc[1])...), tc[0])
 		checked = append(checked, tc[0])

@@ -16,6 +16,7 @@
 //	meter         meter
 //	publish       publish, hold, release, sample
 //	read          events, get, tail, aggregate, topics, stats
+//	refund        refund
 //	serve         serve, config, doctor
 //	version       version
 package command

@@ -26,6 +26,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/meter"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/publish"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/read"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/refund"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/version"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -117,7 +118,7 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 	backups.AddCommand(legacybackup.NewContinuousCommand(c), legacybackup.NewReplayCommand(c))
 	addGroup(root, "Run nodes:", serve.NewCommand(c), cluster.NewCommand(c))
 	addGroup(root, "Publish and read:",
-		publish.NewCommand(c), publish.NewHoldCommand(c), publish.NewReleaseCommand(c),
+		publish.NewCommand(c), publish.NewHoldCommand(c), publish.NewReleaseCommand(c), refund.NewCommand(c),
 		read.NewEventsCommand(c), read.NewGetCommand(c), read.NewTailCommand(c),
 		read.NewAggregateCommand(c), read.NewTopicsCommand(c), read.NewStatsCommand(c),
 		meter.NewCommand(c), consume.NewCommand(c), export.NewCommand(c))

@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,8 @@ import (
 type Selection struct {
 	cli.Selection
 	cli.Confirmation
+	// Verb replaces "erased" in the errors of Complete, for another command that can't be undone.
+	Verb string
 	// Positions has the sorted positions in the arguments, and Selects is set if there are selectors instead.
 	Positions []uint64
 	Selects   bool
@@ -57,7 +60,7 @@ func (s *Selection) Complete(args []string, changed func(string) bool) error {
 		return err
 	}
 	if doubts := s.Doubts(); len(doubts) > 0 {
-		return cli.Usagef("nothing was erased: %s", cli.WarningText(doubts[0]))
+		return cli.Usagef("nothing was %s: %s", cmp.Or(s.Verb, "erased"), cli.WarningText(doubts[0]))
 	}
 	selectors := []string{"topic", "topics", "where", "search", "event-id", "source", "before", "since", "until"}
 	s.Selects = q.After > 0 || slices.ContainsFunc(selectors, changed)
@@ -88,10 +91,10 @@ func (s *Selection) addPositions(arg string) error {
 	return nil
 }
 
-// isDoubtful reports whether a warning says that the selectors may match other events than
+// IsDoubtful reports whether a warning says that the selectors may match other events than
 // intended. A field that no event has isn't a reason to fail if it only makes nothing match: an earlier
 // run may have erased all events that had it.
-func (s *Selection) isDoubtful() bool {
+func (s *Selection) IsDoubtful() bool {
 	return slices.ContainsFunc(s.Warner.Printed, func(w oncelog.Warning) bool {
 		// Complete has rejected a doubtful zone. Outdated rules are the machine's fault, and must not break a script.
 		return !query.ExplainsNoMatch(w) && w.Parameter != "zone"
@@ -100,7 +103,7 @@ func (s *Selection) isDoubtful() bool {
 
 // CheckWarnings returns an error if the events must not be erased because of a warning, even with --yes.
 func (s *Selection) CheckWarnings() error {
-	if s.isDoubtful() && !s.DryRun {
+	if s.IsDoubtful() && !s.DryRun {
 		return cli.Usagef("nothing was erased, because the selection may not mean what you think; correct it, " +
 			"or give the positions of the events")
 	}
@@ -109,7 +112,7 @@ func (s *Selection) CheckWarnings() error {
 
 // SayIfDoubtful tells the user of a dry run if CheckWarnings would stop a real one.
 func (s *Selection) SayIfDoubtful(c *console.Console) {
-	if s.isDoubtful() {
+	if s.IsDoubtful() {
 		c.Say("without --dry-run, the command rejects a selection that gets such a warning")
 	}
 }

@@ -19,6 +19,7 @@ ROOT = Path("../..").resolve()
 GUIDE = (ROOT / "docs/balances.md").read_text()
 BEFORE, WRONG, AFTER = "2026-12-20T08:59:59.999Z", "2026-12-20T09:00:00.000000001Z", "2026-12-20T10:00:00Z"
 LATER = "2027-01-01T00:00:00Z"
+TAKE_BACK = "python3 docs/examples/refund.py 2026-12-20T09:00Z 2026-12-20T10:00Z"
 
 
 def shell(commands, status=0):
@@ -29,8 +30,8 @@ def shell(commands, status=0):
     return done.stdout + done.stderr
 
 
-def follow(heading, status=0):
-    return shell(re.search(f"# {heading}\n.*?```sh\n(.*?)```", GUIDE, re.S)[1], status)
+def follow(heading):
+    return shell(re.search(f"# {heading}\n.*?```sh\n(.*?)```", GUIDE, re.S)[1])
 
 
 def refund_in_javascript(customer, key):
@@ -81,7 +82,7 @@ class AWallet(unittest.TestCase):
 
         # A refund that the balance wouldn't count must not use up its key.
         self.use("acme/" + "x" * 250, usd=Decimal("0.1"))
-        self.assertRegex(follow("Take back wrong charges", status=1), 'wallet lacks the topic "refund"')
+        self.assertRegex(shell(TAKE_BACK, status=1), 'wallet lacks the topic "refund"')
         self.use("acme/refunded-earlier", usd=7)
         self.use("/refund/acme/refunded-earlier", usd=-7)
         self.expect(acme="89.9", bolt="10")
@@ -126,9 +127,10 @@ class AWallet(unittest.TestCase):
         for key in ("refunded-earlier", "refunded-by-billing", "x" * 250):
             refund_in_javascript("acme", key)
         for _ in range(2):
-            printed = follow("Take back wrong charges")
+            printed = shell(TAKE_BACK)
             self.assertEqual(printed, "refunds: 9, total: 26.4433333333333333333333333333333\n")
             self.expect(acme="87", bolt="10")
+        self.assertIn("refunded 0 charges", follow("Take back wrong charges"))
         self.assertRegex(shell("python3 docs/examples/refund.py 2026-12-20T08:00Z 2026-12-20T09:00Z usd=9"),
                          "no refunds\nwarning: .*retention")
         self.assertIn("warning: ", shell("python3 docs/examples/refund.py 2026-12-21 2026-12-20"))
@@ -138,8 +140,8 @@ class AWallet(unittest.TestCase):
     def correct_a_condition(self):
         self.use("acme/failed", AFTER, cost=4, status=500)
         self.use("acme/served", AFTER, cost=5, status=200)
-        for key in ("acme/excluded", "acme/excluded-too"):
-            self.assertIn("refunds: 1, total: 4\n", follow("Correct a condition"))
+        for key, charges in (("acme/excluded", 1), ("acme/excluded-too", 0)):
+            self.assertIn(f"refunded {charges} charge", follow("Correct a condition"))
             self.use(key, AFTER, cost=6, status=500)
             self.expect(acme="82", bolt="10")
 

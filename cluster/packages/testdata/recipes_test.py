@@ -35,7 +35,7 @@ class Recipe(unittest.TestCase):
         self.page = {"model": self.model, "paid_plan": lambda customer, at: None, "__name__": "recipe"}
         exec(self.code, self.page)
         self.log = self.page["log"] = oncelog.Client(timeout=60)
-        self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now)
+        self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now, wraps=datetime)
         clock = mock.patch("time.time", lambda: self.now.timestamp())
         clock.start()
         self.addCleanup(clock.stop)
@@ -184,6 +184,32 @@ class ABalance(Recipe):
                 self.call("grant_month", key, usd, subscribed, month)
         for self.now in (JANUARY, datetime(2026, 2, 28, 9, tzinfo=timezone.utc), JANUARY.replace(month=3, hour=8)):
             self.assertEqual(self.call("balance"), 16)
+
+    def test_a_late_change_reaches_each_granted_month_once(self):
+        first_day = datetime(2026, 1, 10, 9, 0, 0, 500000, tzinfo=timezone.utc)
+        changed_at = first_day.replace(day=20)
+        self.page["paid_plan"] = lambda customer, at: plan
+
+        def granted():
+            return {int(a["starts"][5:7]): a["granted"] for a in self.rows("wallet")[0]["allowances"]
+                    if 1 < a["granted"] < 100}
+
+        for zone, usd in ((None, 30), ("Europe/Berlin", 5)):
+            self.customer, self.now = uuid.uuid4().hex, changed_at.replace(month=4)
+            plan = mock.Mock(id="sub", usd=20, first_day=first_day, zone=zone)
+            # March was idle, May was granted ahead, and June was taken back. The packs aren't months of the plan.
+            for key, amount, n in (("sub", 20, 1), ("sub", 20, 4), ("sub", 20, 5), ("cancel", -20, 5)):
+                self.call("grant_month", key, amount, first_day, n, zone)
+            pack = {"customer": self.customer, "usd": 100, "expires": first_day.replace(2027)}
+            self.log.publish("grant", pack)
+            self.log.publish("grant", {**pack, "starts": first_day})
+            for plan.usd in (20, 20, usd):  # It's retried before and after the amount is saved.
+                self.call("change_plan", plan, "change", usd, changed_at)
+                self.assertEqual(granted(), dict.fromkeys((1, 2, 4, 5), usd))
+            self.now, plan.usd = changed_at.replace(month=7), 50  # And after the next change.
+            self.call("balance")
+            self.call("change_plan", plan, "change", usd, changed_at)
+            self.assertEqual(granted()[7], 50)
 
     def test_a_new_cycle_can_start_on_the_day_of_a_canceled_one(self):
         morning = datetime(2026, 1, 15, 9, tzinfo=timezone.utc)

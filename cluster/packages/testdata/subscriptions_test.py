@@ -76,7 +76,7 @@ class FourteenMonths(unittest.TestCase):
             Customer(None, datetime(2030, 1, 30, 12, 0, 0, 500000)),
         )}
         replaced = dict(log=self.log, model=lambda usd: ("", usd), paid_plan=self.paid_plan,
-                        datetime=mock.Mock(side_effect=datetime, now=lambda zone: self.now))
+                        datetime=mock.Mock(side_effect=datetime, now=lambda zone: self.now, wraps=datetime))
         self.servers = [start_service(**replaced) for _ in range(2)]
         clock = mock.patch("time.time", lambda: self.now.timestamp())
         clock.start()

@@ -190,7 +190,7 @@ type RefundReceipt struct {
 	// Amounts has what each meter's [Meter.Sum] loses, in its shortest plain decimal form, unless that is 0. It's nil if
 	// the refund was removed or erased.
 	Amounts map[string]string
-	// Warnings has a [WarnRefundDiffers] for each meter where the stored refund doesn't match the charge.
+	// Warnings has a [WarnRefundDiffers] for each reason why the stored refund may not undo the charge.
 	Warnings []Warning
 }
 

@@ -214,7 +214,7 @@ const (
 	// WarnNarrowed means that a request has changed a consumer so that it may skip events that it used to get. They
 	// all come after the position in Value.
 	WarnNarrowed WarningCode = "narrowed"
-	// WarnRefundDiffers means that a stored refund takes other amounts from a meter than its original has added, or takes
-	// them from another row.
+	// WarnRefundDiffers means that a stored refund takes other amounts from a meter than its original has added, takes
+	// them from another row, has another timestamp on a balance, or may not belong to that original at all.
 	WarnRefundDiffers WarningCode = "refund_differs"
 )

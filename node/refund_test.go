@@ -138,7 +138,9 @@ func TestEarlierRefundsCount(t *testing.T) {
 			c.store(key.Topic, key.EventID, back)
 			c.refund(id, 200, `"duplicate"`, key.EventID, `"amounts":{"wallet":"10"}}`)
 			c.want("POST /erasures", fmt.Sprintf(`{"ids":[%d]}`, c.n.group.Store.LastID()), 200)
-			require.NotContains(c.t, c.refund(id, 200, `"duplicate"`), "amounts")
+			gone := c.refund(id, 200, `"duplicate"`)
+			require.NotContains(c.t, gone, "amounts")
+			require.Equal(c.t, id == "b", strings.Contains(gone, "refund_differs"), "only b/cancel may have been a charge")
 		}
 		for id, payload := range map[string]string{"part": `{"customer":"acme","usd":-4}`, "other": `{"customer":"bolt","usd":-10}`} {
 			c.store("usage", id, tenDollars)
@@ -158,6 +160,40 @@ func TestEarlierRefundsCount(t *testing.T) {
 		longest := strings.Repeat("x", oncelog.MaxNameBytes)
 		c.store("usage", longest, tenDollars)
 		c.refund(longest, 200, `"stored"`)
+	})
+}
+
+func TestADoubtfulDuplicateHasAWarning(t *testing.T) {
+	atTill(t, func(c till) {
+		c.define("wallet", dollarWallet)
+		c.define("plain", refundableTopics+`"sum":"tokens"`)
+		const back = `{"customer":"acme","usd":-10}`
+		// This is what remains if the key of a refunded charge expires, and is used again.
+		c.store("refund", scriptKey("reused"), back)
+		c.store("usage", "reused", tenDollars)
+		c.refund("reused", 200, `"duplicate"`, `"refund_differs"`, "is older than the charge")
+		c.want("POST /erasures", `{"ids":[1]}`, 200)
+		c.refund("reused", 200, "is older than the charge")
+
+		c.store("usage", "overtaken/cancel", back)
+		c.store("usage", "overtaken", tenDollars)
+		require.NotContains(c.t, c.refund("overtaken", 200, `"duplicate"`), "warnings")
+
+		cancelAtAnotherTime := func(id, payload string) {
+			_, err := c.n.Publish(c.t.Context(), oncelog.Event{
+				Topic: "usage", EventID: id + "/cancel", Source: "api", Timestamp: endOfMarch, Payload: []byte(payload),
+			})
+			require.NoError(c.t, err)
+		}
+		c.store("usage", "r1", tenDollars)
+		cancelAtAnotherTime("r1", back)
+		c.refund("r1", 200, `"refund_differs"`, "in the balance wallet", "another timestamp")
+		c.store("usage", "r2", `{"tokens":5}`)
+		cancelAtAnotherTime("r2", `{"tokens":-5}`)
+		require.NotContains(c.t, c.refund("r2", 200, `"duplicate"`), "warnings")
+		cancelAtAnotherTime("r3", `{"tokens":-5}`)
+		c.store("usage", "r3", `{"tokens":5}`)
+		c.refund("r3", 200, "is older than the charge")
 	})
 }
 

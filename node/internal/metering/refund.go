@@ -188,27 +188,65 @@ func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bo
 func (r *Refunding) Describe(ctx context.Context, stored oncelog.Receipt) (oncelog.RefundReceipt, error) {
 	receipt := oncelog.RefundReceipt{Key: stored.Key, Status: stored.Status, ID: stored.ID}
 	event, err := r.read(ctx, stored.Key)
-	if event == nil {
-		return receipt, err
-	}
-	meters := slices.DeleteFunc(r.meters(), func(m *meter.State) bool { return r.MayRead(&m.Meter.Meter) != nil })
-	refund, err := r.counted(meters, event)
 	if err != nil {
 		return receipt, err
 	}
-	receipt.Amounts = refund.losses()
+	meters := slices.DeleteFunc(r.meters(), func(m *meter.State) bool { return r.MayRead(&m.Meter.Meter) != nil })
+	var refund effects
+	if event != nil {
+		if refund, err = r.counted(meters, event); err != nil {
+			return receipt, err
+		}
+		receipt.Amounts = refund.losses()
+	}
 	if r.Original == nil {
 		return receipt, nil
 	}
 	charge, err := r.counted(meters, r.Original)
+	if err != nil {
+		return receipt, err
+	}
+	if slices.ContainsFunc(charge, effect.raises) {
+		receipt.Warnings = r.doubtsAboutKey(stored, event)
+	}
+	if receipt.Warnings == nil && event != nil {
+		receipt.Warnings = r.differences(event, refund, charge)
+	}
+	return receipt, nil
+}
+
+// doubtsAboutKey warns if a key may not be that of the original's refund. event is nil if it's gone.
+func (r *Refunding) doubtsAboutKey(stored oncelog.Receipt, event *oncelog.Record) []oncelog.Warning {
+	// A publisher's own correction can overtake its charge, but a refund that was computed from the charge can't.
+	mayOvertake := stored.EventID != refundID(r.Key) && event != nil && event.Timestamp.Equal(r.Original.Timestamp)
+	switch {
+	case stored.ID < r.Original.ID && !mayOvertake:
+		return []oncelog.Warning{refundDiffers("the refund (event %d) is older than the charge (event %d), "+
+			"whose key may have been reused; if so, grant credit", stored.ID, r.Original.ID)}
+	case event == nil && stored.Topic != r.To && stored.EventID == r.EventID+"/cancel": // Only refunds have the other keys.
+		return []oncelog.Warning{refundDiffers("event %d (%q) is gone, and may have been a charge instead of the refund; "+
+			"if so, grant credit", stored.ID, stored.EventID)}
+	}
+	return nil
+}
+
+// differences has a warning for each meter where a stored refund doesn't undo the original.
+func (r *Refunding) differences(event *oncelog.Record, refund, charge effects) (warnings []oncelog.Warning) {
 	for i, e := range charge {
-		if !refund[i].undoes(e) {
-			receipt.Warnings = append(receipt.Warnings, oncelog.Warning{Code: oncelog.WarnRefundDiffers, Detail: fmt.Sprintf(
-				"in the meter %s, the refund (event %d) doesn't match the charge (event %d); compare them, and publish the difference",
-				e.meter.Name, event.ID, r.Original.ID)})
+		switch {
+		case !refund[i].undoes(e):
+			warnings = append(warnings, refundDiffers("in the meter %s, the refund (event %d) doesn't match the charge (event %d); "+
+				"compare them, and publish the difference", e.meter.Name, event.ID, r.Original.ID))
+		case e.meter.IsBalance() && e.raises() && !event.Timestamp.Equal(r.Original.Timestamp):
+			warnings = append(warnings, refundDiffers("in the balance %s, the refund (event %d) has another timestamp than the "+
+				"charge (event %d); check in the history that it has repaid whatever paid", e.meter.Name, event.ID, r.Original.ID))
 		}
 	}
-	return receipt, err
+	return warnings
+}
+
+func refundDiffers(format string, args ...any) oncelog.Warning {
+	return oncelog.Warning{Code: oncelog.WarnRefundDiffers, Detail: fmt.Sprintf(format, args...)}
 }
 
 // positionOf returns the position at which an event was stored, or 0.

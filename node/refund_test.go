@@ -197,6 +197,18 @@ func TestADoubtfulDuplicateHasAWarning(t *testing.T) {
 	})
 }
 
+func TestAFreeRequestIsNoRefund(t *testing.T) {
+	atTill(t, func(c till) {
+		c.define("wallet", dollarWallet+`,"where":["!test"]`)
+		c.store("usage", "order", tenDollars)
+		c.store("usage", "order/cancel", `{"customer":"acme","usd":0}`)
+		c.refund("order", 200, `"stored"`)
+		c.store("usage", "r1", tenDollars)
+		c.store("usage", "r1/cancel", `{"customer":"acme","usd":-10,"test":true}`)
+		c.refund("r1", 200, `"duplicate"`, `"refund_differs"`)
+	})
+}
+
 func TestOnlyWhatWasCountedIsRefunded(t *testing.T) {
 	atTill(t, func(c till) {
 		c.store("usage", "early", tenDollars)

@@ -161,13 +161,14 @@ func (r *Refunding) affectedTopics() ([]string, error) {
 	return append([]string{r.To}, others...), nil
 }
 
-// isAboutOtherCharge reports whether a key such as r1/cancel belongs to a charge, or to the refund of its own topic's r1.
+// isAboutOtherCharge reports whether a key such as r1/cancel belongs to a charge, which may be free, or to the refund
+// of its own topic's r1.
 func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bool, error) {
 	keys := []oncelog.Key{key}
 	if key.Topic != r.Topic && key.Topic != r.To {
 		keys = append(keys, oncelog.Key{Topic: key.Topic, EventID: r.EventID})
 	}
-	for _, key := range keys {
+	for i, key := range keys {
 		event, err := r.read(ctx, key)
 		if err != nil {
 			return false, err
@@ -176,7 +177,9 @@ func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bo
 			continue
 		}
 		all := effectsOn(r.meters(), event)
-		if slices.ContainsFunc(all, effect.raises) && !slices.ContainsFunc(all, effect.lowers) {
+		// An event that no meter has counted may still be a refund, which a rebuilt meter would count.
+		isRequest := i == 0 && slices.ContainsFunc(all, func(e effect) bool { return e.sums != nil })
+		if (isRequest || slices.ContainsFunc(all, effect.raises)) && !slices.ContainsFunc(all, effect.lowers) {
 			return true, nil
 		}
 	}

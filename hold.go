@@ -153,9 +153,9 @@ func (e *AlreadyHeldError) Is(target error) bool { return target == ErrAlreadyHe
 // DefaultRefundTopic replaces an empty [Refund.To].
 const DefaultRefundTopic = "refund"
 
-// Refund is a request to take back what a stored event has charged. It publishes one event with the original's timestamp
-// and source. Each sum of a meter with the topic To then loses exactly what the original has added to it, in the same
-// group. Counts and other functions see one more event. It's safe to repeat a Refund.
+// Refund takes back what a stored event has charged, and is safe to repeat. It publishes one event with the original's timestamp
+// and source. Each sum of a meter with the topic To loses exactly what the original has added to it, in the same group. Counts
+// and other functions see one more event. Plain meters with no other topic, or with the condition topic!=To, are left out.
 //
 // If no event can do that, nothing is stored, and the error is an [ErrInvalid] that names the meter. It's an [ErrNoCharge]
 // or an [ErrNegativeCharge] if there is nothing to take back, an [ErrNotFound] if the original was never stored, and an

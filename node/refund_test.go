@@ -126,6 +126,26 @@ func TestARefundNeverCreditsAnotherProduct(t *testing.T) {
 	})
 }
 
+func TestReportsDoNotBlockRefunds(t *testing.T) {
+	atTill(t, func(c till) {
+		c.define("wallet", dollarWallet)
+		c.define("refunds", `"topics":["refund"],"sum":"usd"`)
+		c.store("usage", "r1", tenDollars)
+		c.refund("r1", 200, `"amounts":{"wallet":"10"}}`)
+		c.want("GET /meters/refunds/totals", "", 200, `"usd":"-10"`)
+
+		c.define("topics", `"topics":["*"],"sum":"usd","by":["topic"]`)
+		c.store("usage", "r2", tenDollars)
+		c.refund("r2", 422, "the meter topics", "add topic!=refund")
+		c.want("PATCH /meters/topics", `{"where":["usd","topic != refund"]}`, 200)
+		c.refund("r2", 200, `"amounts":{"wallet":"10"}}`)
+
+		c.store("usage", "r3", tenDollars)
+		c.want("PATCH /meters/wallet", `{"where":["topic!=refund"]}`, 200)
+		require.NotContains(c.t, c.refund("r3", 422, "the conditions of the meter wallet"), "topic!=")
+	})
+}
+
 func TestEarlierRefundsCount(t *testing.T) {
 	atTill(t, func(c till) {
 		c.define("wallet", `"topics":["usage","batch","refund"],"sum":"usd","by":["customer"],"grants":"grant"`)

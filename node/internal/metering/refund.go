@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -57,15 +58,20 @@ func (r *Refunding) Plan(ctx context.Context) (receipt oncelog.RefundReceipt, re
 	return receipt, planned.Event, nil
 }
 
-// meters returns the meters that have a sum, and the refund's topic.
+// meters returns the meters that have a sum and the refund's topic, unless they only report.
 func (r *Refunding) meters() (summing []*meter.State) {
 	all := r.Store.Meters()
 	for i := range all {
-		if m := &all[i]; m.Topics.Match(r.To) && (m.Sum != "" || len(m.Also.Sum) > 0) {
+		if m := &all[i]; m.Topics.Match(r.To) && (m.Sum != "" || len(m.Also.Sum) > 0) && !r.onlyReports(m) {
 			summing = append(summing, m)
 		}
 	}
 	return summing
+}
+
+// onlyReports reports whether a plain meter counts nothing but refunds, or excludes their topic, which it can't remove.
+func (r *Refunding) onlyReports(m *meter.State) bool {
+	return !m.IsBalance() && (slices.Equal(m.Topics, []string{r.To}) || slices.Contains(query.Canonical(m.Where), "topic!="+r.To))
 }
 
 func (r *Refunding) checkTopics(meters []*meter.State) error {

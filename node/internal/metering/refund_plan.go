@@ -144,20 +144,28 @@ func planRefund(original *oncelog.Record, charge effects, to string) (refund onc
 
 // whyNotUndone describes the obstacle that planRefund has returned, and the remedy.
 func whyNotUndone(charge *effect, refund *oncelog.Record) error {
+	text := describeObstacle(charge, refund)
+	if charge.meter.IsBalance() {
+		return cannotRefund("%s", text)
+	}
+	return cannotRefund(`%s; if that meter doesn't bill, add topic!=%s to its conditions with "oncelog meter change"`, text, refund.Topic)
+}
+
+func describeObstacle(charge *effect, refund *oncelog.Record) string {
 	const byHand = "correct the charge with an event of your own, or with a grant"
 	name := charge.meter.Name
 	switch got := effectOn(charge.meter, refund); {
 	case charge.isForgotten:
-		return cannotRefund("the meter %s has forgotten this charge, but would count its refund; %s", name, byHand)
+		return fmt.Sprintf("the meter %s has forgotten this charge, but would count its refund; %s", name, byHand)
 	case charge.isZero():
-		return cannotRefund("the meter %s doesn't have this charge, but would count its refund in %q; "+
+		return fmt.Sprintf("the meter %s doesn't have this charge, but would count its refund in %q; "+
 			"give each product's refunds a separate topic, or grant credit", name, refund.Topic)
 	case got.sums == nil:
-		return cannotRefund("the refund wouldn't meet the conditions of the meter %s; change them, or %s", name, byHand)
+		return fmt.Sprintf("the refund wouldn't meet the conditions of the meter %s; change them, or %s", name, byHand)
 	case !bytes.Equal(got.group, charge.group):
-		return cannotRefund("the meter %s would count the refund in another group than the charge; %s", name, byHand)
+		return fmt.Sprintf("the meter %s would count the refund in another group than the charge; %s", name, byHand)
 	}
-	return cannotRefund("the meter %s would lose another amount than it has charged; "+
+	return fmt.Sprintf("the meter %s would lose another amount than it has charged; "+
 		"give it the aliases that it had then, or %s", name, byHand)
 }
 

@@ -64,6 +64,19 @@ func TestRefund(t *testing.T) {
 	want("meter show wallet --output csv", cli.ExitGood, "acme,14,103,")
 }
 
+func TestRefundAChargeWithANegativeMargin(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create bill -t usage,refund --sum usd", cli.ExitGood)
+	want("meter create margin -t usage,refund --sum margin", cli.ExitGood)
+	want(`publish -t usage --event-id loss {"usd":5,"margin":-1}`, cli.ExitGood)
+	want(`publish -t usage --event-id correction {"usd":-1}`, cli.ExitGood)
+	want("refund -t usage --where usd=5 --yes", cli.ExitUsage, "is negative", "--event-id")
+	want("refund -t usage --event-id loss --yes", cli.ExitGood, "refunded 1 charge")
+	want("refund -t usage --where usd=5 --yes", cli.ExitGood, "1 already refunded")
+	want("refund -t usage --event-id correction --yes", cli.ExitUsage, "is negative")
+}
+
 func TestRefundWarnsOfRemovedCharges(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()

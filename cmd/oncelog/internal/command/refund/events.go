@@ -76,10 +76,12 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 	e.refundID = receipt.ID
 	e.amounts = oncelog.MeterTotals{}
 	isNegative := errors.Is(err, oncelog.ErrNegativeCharge)
+	// A correction may have kept one of its original's positive amounts. Only the user can tell it from a charge with a
+	// negative margin, by naming it with --event-id.
+	mayBeCorrection := receipt.Status == oncelog.Refundable && o.Query.EventID == ""
 	for meter, amount := range receipt.Amounts {
 		e.amounts = e.amounts.With(meter, amount)
-		// A correction may have kept one of its original's positive amounts.
-		isNegative = isNegative || receipt.Status == oncelog.Refundable && strings.HasPrefix(amount, "-")
+		isNegative = isNegative || mayBeCorrection && strings.HasPrefix(amount, "-")
 	}
 	switch {
 	case dryRun && isNegative:

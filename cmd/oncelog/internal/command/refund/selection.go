@@ -104,10 +104,15 @@ func (o *command) checkNegatives(ctx context.Context, events []*event) error {
 		isKnown[e.refundID] = true
 	}
 	for _, e := range events {
-		if e.state == negative && !isKnown[e.id] {
-			return cli.Usagef("nothing was refunded, because event %d (%q) is negative, and may already correct one of these charges; "+
-				"leave out both that event and whatever it corrects, as with --where 'event_id!=ID'", e.id, e.EventID)
+		if e.state != negative || isKnown[e.id] {
+			continue
 		}
+		remedy := "leave out both that event and whatever it corrects, as with --where 'event_id!=ID'"
+		if e.amounts != (oncelog.MeterTotals{}) { // A node would refund it.
+			remedy += "; if it's a charge, refund it first with --event-id"
+		}
+		return cli.Usagef("nothing was refunded, because event %d (%q) is negative, and may already correct one of these charges; %s",
+			e.id, e.EventID, remedy)
 	}
 	return nil
 }

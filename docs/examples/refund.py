@@ -40,13 +40,17 @@ def take_back(since: str, until: str, *conditions: str) -> tuple[list[decimal.De
     for warning in log.aggregate(topics=topics, since=since, until=until, where=conditions).warnings:
         if warning["code"] in ("removed", "empty_range", "doubtful"):  # The selection may lack some charges.
             print("warning:", warning["detail"], file=sys.stderr)
+    selected = list(log.events(topics=topics, since=since, until=until, where=conditions))
     # With a misspelled field, a condition such as staus!=200 would select every charge.
     for condition in conditions:
         field = FIELD.findall(condition)[0]
         if not any(log.events(topics=topics, since=since, until=until, where=field, limit=1)):
-            raise oncelog.Invalid(f"no event in this range has the field {field}: correct or remove {condition!r}")
+            problem = f"no event in this range has the field {field}"
+            if selected:
+                raise oncelog.Invalid(f"{problem}: correct {condition!r}")
+            print("warning:", problem, file=sys.stderr)
     amounts, failures = [], []
-    for event in list(log.events(topics=topics, since=since, until=until, where=conditions)):
+    for event in selected:
         try:
             if event["topic"] != "refund" and (amount := refund_event(event["topic"], event["event_id"])):
                 amounts.append(amount)

@@ -180,8 +180,11 @@ class AWallet(unittest.TestCase):
         script = "python3 docs/examples/refund.py 2026-11-01 2026-11-02 "
         self.use("acme/good", "2026-11-01", usd=1, status=200, **{"a=b": 1, "c/d": 1, "tags": ["x"]})
         self.use("acme/bad", "2026-11-01", usd=2, status=500)
-        for conditions in ("'staus!=200'", "'!staus'", "status=500 --dry-run", "'/payload/status~1x != 200'"):
+        for conditions in ("'staus!=200'", "'!staus'", "'/payload/status~1x != 200'"):
             self.assertIn("no event in this range has the field", shell(script + conditions, status=1))
+        for command in (script + "status=500 --dry-run", script.replace("-11-", "-10-") + "'status!=200'"):
+            with self.subTest(command):
+                self.assertRegex(shell(command), "(?s)no refunds\n.*warning: no event in this range has the field")
         self.expect(acme="79", bolt="10")
         conditions = shlex.join(["status != 200", '!"a=b"', "/payload/c~1d!=1", "tags[]!=x"])
         self.assertIn("refunds: 1, total: 2\n", shell(script + conditions))

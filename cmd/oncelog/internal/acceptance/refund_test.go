@@ -39,6 +39,7 @@ func TestRefund(t *testing.T) {
 	for _, condition := range []string{"staus!=200", "staus=500", "!staus", `"a=b"!=1`, "tags[]!=a", "region!=eu"} {
 		want("refund -t usage --yes --where "+condition, cli.ExitUsage, "no selected event has the field")
 	}
+	want(failures+" --yes --since 2026-12-21T09:00Z --until 2026-12-21T10:00Z", cli.ExitGood, "refunded 0 charges")
 	want(failures+" --yes --to usage", cli.ExitUsage, "a topic of their own")
 	want(failures+" --yes --to refunds", cli.ExitFailed, "event 2: ", "no meter with a sum has both")
 	want(failures, cli.ExitUsage, "This refunds 2 charges", "--yes")

@@ -64,10 +64,22 @@ func (o *command) checkField(ctx context.Context, condition string, selected []*
 	if !wantsAbsence && len(selected) > 0 {
 		q.Where = append(q.Where, o.Query.Where...)
 	}
-	for _, err := range o.WhileSearching(o.console, o.log.Events(ctx, q, oncelog.Linearizable)) {
+	if hasField, err := o.matchesAny(ctx, q); err != nil || hasField {
+		return err
+	}
+	// A range without events, such as an idle hour, says nothing about the field.
+	q.Where = nil
+	if hasEvents, err := o.matchesAny(ctx, q); err != nil || !hasEvents {
 		return err
 	}
 	return cli.Usagef("nothing was refunded, because no selected event has the field %s; correct --where %q", field, condition)
+}
+
+func (o *command) matchesAny(ctx context.Context, q oncelog.Query) (bool, error) {
+	for _, err := range o.WhileSearching(o.console, o.log.Events(ctx, q, oncelog.Linearizable)) {
+		return err == nil, err
+	}
+	return false, nil
 }
 
 // warnOfRemoved warns if retention may have removed some of the charges. Only totals have that warning.

@@ -13,7 +13,8 @@ export async function refund(log, customer, key) {
     let receipt = await log.refund(...original, { dryRun: true });
     // The topic may also have the charges of another product.
     if (receipt.status === "refundable" && meterName in receipt.amounts) receipt = await log.refund(...original);
-    for (const { detail } of receipt.warnings) console.warn(`warning: ${detail}`);
+    // After a warning, some of the charge may remain.
+    if (receipt.warnings.length > 0) throw new Error(receipt.warnings.map(({ detail }) => detail).join("; "));
   } catch (error) {
     if (!["no_charge", "negative_charge"].includes(error.problem?.code)) throw error;
   }

@@ -6,7 +6,7 @@ Conditions after the range are optional:
     python3 refund.py 2026-12-20T09:00Z 2026-12-20T10:00Z model=large
 
 The balance must count the topic "refund". Any other meter with that topic also gives back what it has counted.
-The script lists any charge that it can't refund, and then exits with 1. Grant credit for those, and for any that
+The script lists any charge that it can't refund, and then exits with 1. Grant credit for what remains, or what
 retention has removed. The total includes earlier refunds. The client finds the cluster, its authority and the token
 in ONCELOG_TARGETS, ONCELOG_CA_FILE and ONCELOG_TOKEN_FILE.
 """
@@ -77,8 +77,8 @@ def refund_event(topic: str, event_id: str) -> decimal.Decimal:
         raise
     if receipt.status == "refundable" and METER in receipt.amounts:  # The topic may have other products' charges.
         receipt = log.refund(topic, event_id)
-    for warning in receipt.warnings:
-        print("warning:", warning["detail"], file=sys.stderr)
+    if receipt.warnings:  # Some of the charge may remain.
+        raise oncelog.Invalid("; ".join(warning["detail"] for warning in receipt.warnings))
     return receipt.amounts.get(METER, decimal.Decimal(0))
 
 

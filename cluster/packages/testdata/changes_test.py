@@ -197,10 +197,12 @@ class AWallet(unittest.TestCase):
         self.use("acme/canceled", "2026-11-05", usd=5)
         self.log.publish("usage", {"customer": "acme", "usd": -4}, event_id="acme/canceled/cancel",
                          timestamp="2026-11-05")
-        self.assertRegex(shell("python3 docs/examples/refund.py 2026-11-05 2026-11-06"),
-                         "(?s)refunds: 1, total: 4\n.*warning: in the meter wallet")
-        for key in ("image", "canceled"):
-            refund_in_javascript("acme", key)
+        with self.subTest("Python"):
+            self.assertRegex(shell("python3 docs/examples/refund.py 2026-11-05 2026-11-06", status=1),
+                             r"not refunded: event \d+: in the meter wallet")
+        with self.subTest("JavaScript"):
+            self.assertRaises(subprocess.CalledProcessError, refund_in_javascript, "acme", "canceled")
+        refund_in_javascript("acme", "image")
         self.assertEqual(self.log.meter_totals("images").rows[0]["sum"], {"images": 3})
         self.expect(acme="80", bolt="10")
 

@@ -66,6 +66,7 @@ class AWallet(unittest.TestCase):
         self.take_back_with_other_fields()
         self.stop_for_an_unknown_field()
         self.leave_another_product_alone()
+        self.refund_a_part()
 
     def start_with_expired_events(self):
         shell("bin/oncelog meter create wallet --topic usage --sum usd --by customer --grants grant")
@@ -205,6 +206,14 @@ class AWallet(unittest.TestCase):
         refund_in_javascript("acme", "image")
         self.assertEqual(self.log.meter_totals("images").rows[0]["sum"], {"images": 3})
         self.expect(acme="80", bolt="10")
+
+    def refund_a_part(self):
+        key = re.search(r"For a partial refund.*?`(.*?)`", GUIDE, re.S)[1].replace("ID", "acme/part")
+        self.use("acme/part", "2026-11-07", usd=10)
+        self.log.publish("refund", {"customer": "acme", "usd": -4}, event_id=key, timestamp="2026-11-07")
+        printed = shell("bin/oncelog refund --topic usage --since 2026-11-07 --until 2026-11-08 --yes", status=1)
+        self.assertIn("1 not refundable", printed)
+        self.expect(acme="74", bolt="10")
 
 
 unittest.main(warnings="ignore")

@@ -30,6 +30,7 @@ func TestRefundsOutliveTheirLeaders(t *testing.T) {
 				}
 			}
 			for failovers := 0; failovers < 6 || r.unknown.Load() == 0 || r.byScript.Load() == 0; failovers++ {
+				require.Less(t, failovers, 100, "%d unknown outcomes, %d refunds by the script", r.unknown.Load(), r.byScript.Load())
 				leader := s.leader()
 				awaitRace()
 				s.pause(300*time.Microsecond, time.Millisecond)

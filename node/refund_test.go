@@ -294,6 +294,7 @@ func TestARefundSaysWhyItFails(t *testing.T) {
 		require.NoError(c.t, err)
 		c.store("usage", "r2", tenDollars)
 		c.refund("r2", 422, "the balance old follows the rules of version 0.5.0")
+		c.want("GET /meters/old/totals?usage=true", "", 409, "has no usage by period")
 		c.want("DELETE /meters/old", "", 204)
 
 		// No virtual time passes until the refund, so the leader hasn't begun to count.

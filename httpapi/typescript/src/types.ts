@@ -116,7 +116,7 @@ export interface Receipt {
   id?: number;
   /** Whether the key is stored with another payload. */
   conflict: boolean;
-  errors: { pointer: string; detail: string }[];
+  errors: { pointer: string; detail: string; code?: string }[];
   totals: Amounts;
   left: Amounts;
   /** The balances of a refused event, without any holds. */

@@ -106,6 +106,7 @@ export interface Receipt {
     errors: {
         pointer: string;
         detail: string;
+        code?: string;
     }[];
     totals: Amounts;
     left: Amounts;

@@ -194,6 +194,7 @@ func TestWaitsForKeysAreLongOnceTheyTakeHalfOfTheTime(t *testing.T) {
 		_, err = s.Flush() // so that nothing reads in the background
 		require.NoError(t, err)
 		synctest.Wait()
+		s.gen.keyWaitAtFlush.Store(int64(time.Hour)) // and no flush follows
 		delay.Store(int64(read))
 		publishFor := func(total, every time.Duration) {
 			for range total / every {
@@ -215,6 +216,30 @@ func TestWaitsForKeysAreLongOnceTheyTakeHalfOfTheTime(t *testing.T) {
 		publish(t, s, numberedEvents(int(s.LastID()), shortageWindow, 1)...)
 		require.True(t, s.Memory().KeyCacheIsShort)
 		require.False(t, s.Memory().KeyWaitIsLong)
+	})
+}
+
+func TestACrashLeavesFewSlowLookupsToRepeat(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, err := openUncompared(t, diskWithKeys(t, 100), 0)
+		require.NoError(t, err)
+		unflushedAfter := func(commits int, wait time.Duration) uint64 {
+			for range commits {
+				publish(t, s, numberedEvents(int(s.LastID()), 1, 1)...)
+				synctest.Wait() // a flush that has begun ends
+				s.memory.keyWaits.add(wait)
+			}
+			durable, _, err := s.DurableMeta("")
+			require.NoError(t, err)
+			return s.Applied().Index - durable.Index
+		}
+		require.EqualValues(t, 50, unflushedAfter(50, time.Millisecond), "quick reads cause no flush")
+		require.EqualValues(t, 10, unflushedAfter(50, 100*time.Millisecond))
+
+		_, err = s.Flush()
+		require.NoError(t, err)
+		require.EqualValues(t, 15, unflushedAfter(15, 100*time.Millisecond), "any flush restarts the count")
 	})
 }
 

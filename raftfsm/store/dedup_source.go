@@ -30,6 +30,9 @@ func (s *Store) newKeyFinder() dedup.Finder {
 
 // lookUpKeys fills in the slots whose keys are stored. The slots must be sorted.
 func (t *txn) lookUpKeys(slots []slot) error {
+	if err := t.store.limitReplay(t.gen); err != nil {
+		return err
+	}
 	t.sought = t.sought[:0]
 	for i := range slots {
 		t.sought = append(t.sought, &slots[i].Entry)

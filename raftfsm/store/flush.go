@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -64,6 +65,21 @@ func (s *Store) flushAll(gen *generation) error {
 	case <-s.failed:
 		return s.failure
 	}
+}
+
+// maxReplayWait is about how long a start may wait for keys while it repeats what wasn't flushed. With little memory
+// and a disk that allows 3,000 reads a second, a full memtable would take half a minute.
+const maxReplayWait = 2 * time.Second
+
+// limitReplay starts a flush if the commits since the last one have waited too long for keys.
+func (s *Store) limitReplay(gen *generation) error {
+	waited := s.memory.keyWaits.total.Load()
+	if time.Duration(waited-gen.keyWaitAtFlush.Load()) < maxReplayWait {
+		return nil
+	}
+	gen.keyWaitAtFlush.Store(waited) // the flush may not begin before the next call
+	_, err := awaitIn(s, gen, gen.db.AsyncFlush)
+	return err
 }
 
 // DurableMeta returns the position that is on disk now, and an entry of the state machine's

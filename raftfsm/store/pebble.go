@@ -87,8 +87,11 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: s.noteBackgroundError,
 		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(view.Corruption(i)) },
-		FlushBegin:      gen.db.NoteFlushBegin,
-		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
+		FlushBegin: func(i pebble.FlushInfo) {
+			gen.db.NoteFlushBegin(i)
+			gen.keyWaitAtFlush.Store(s.memory.keyWaits.total.Load())
+		},
+		FlushEnd: func(pebble.FlushInfo) { gen.noteFlush() },
 		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
 		TableDeleted: func(pebble.TableDeleteInfo) { gen.files.NoteChange() },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
@@ -268,6 +271,8 @@ type generation struct {
 	files  *dedup.Files
 	// flushed receives a signal after each flush.
 	flushed chan struct{}
+	// keyWaitAtFlush is what [Memory.KeyWait] was when the last flush began.
+	keyWaitAtFlush atomic.Int64
 	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
 	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.

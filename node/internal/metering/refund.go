@@ -80,7 +80,7 @@ func (r *Refunding) checkTopics(meters []*meter.State) error {
 	}
 	if !slices.ContainsFunc(meters, func(m *meter.State) bool { return m.Topics.Match(r.Topic) }) {
 		return cannotRefund("no meter with a sum has both of the topics %q and %q; "+
-			"add %[2]q to the meters that bill, or name their topic for refunds", r.Topic, r.To)
+			`give this product's meters a topic for refunds that no other product has, and name it with "to" or --to`, r.Topic, r.To)
 	}
 	return nil
 }

@@ -145,10 +145,12 @@ func planRefund(original *oncelog.Record, charge effects, to string) (refund onc
 // whyNotUndone describes the obstacle that planRefund has returned, and the remedy.
 func whyNotUndone(charge *effect, refund *oncelog.Record) error {
 	text := describeObstacle(charge, refund)
-	if charge.meter.IsBalance() {
+	// The condition wouldn't help with a balance that has the charge, because no refund may leave that out.
+	if charge.meter.IsBalance() && !charge.isZero() {
 		return cannotRefund("%s", text)
 	}
-	return cannotRefund(`%s; if that meter doesn't bill, add topic!=%s to its conditions with "oncelog meter change"`, text, refund.Topic)
+	return cannotRefund(`%s; if that meter doesn't bill this product, add topic!=%s to its conditions with "oncelog meter change"`,
+		text, refund.Topic)
 }
 
 func describeObstacle(charge *effect, refund *oncelog.Record) string {

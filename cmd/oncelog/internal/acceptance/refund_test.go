@@ -65,6 +65,23 @@ func TestRefund(t *testing.T) {
 	want("meter show wallet --output csv", cli.ExitGood, "acme,14,103,")
 }
 
+func TestRefundGuidesASecondProductToItsOwnTopic(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create wallet -t usage,refund --sum usd --by customer --grants grant", cli.ExitGood)
+	want("meter create quota -t usage --sum tokens --by customer --grants pack", cli.ExitGood)
+	want("meter create sms -t sms --sum usd --by customer --grants bundle", cli.ExitGood)
+	want(`publish -t usage --event-id r1 {"customer":"acme","usd":5,"tokens":7}`, cli.ExitGood)
+	want(`publish -t sms --event-id s1 {"customer":"acme","usd":1}`, cli.ExitGood)
+	want("refund -t sms --event-id s1 --yes", cli.ExitFailed, "--to")
+
+	want("meter change sms -t sms,refund,sms-refund", cli.ExitGood)
+	want("refund -t usage --event-id r1 --yes", cli.ExitFailed, "topic!=refund")
+	want("meter change sms --where topic!=refund", cli.ExitGood)
+	want("refund -t usage --event-id r1 --yes", cli.ExitGood, "refunded 1 charge", "the balance quota gives nothing back")
+	want("refund -t sms --event-id s1 --to sms-refund --yes", cli.ExitGood, "refunded 1 charge")
+}
+
 func TestRefundAChargeWithANegativeMargin(t *testing.T) {
 	t.Parallel()
 	want := commandsAtNewNode(t)

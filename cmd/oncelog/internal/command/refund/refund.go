@@ -86,6 +86,9 @@ func (o *command) run(ctx context.Context, log *client.Client) error {
 	if err := o.checkNegatives(ctx, events); err != nil {
 		return err
 	}
+	if err := o.warnOfOtherBalances(ctx, events); err != nil {
+		return err
+	}
 	plan := summarize(events, refundable)
 	plan.DryRun = o.DryRun
 	o.preview(&plan)

@@ -94,6 +94,18 @@ func (o *command) warnOfRemoved(ctx context.Context) error {
 	return err
 }
 
+// warnOfOtherBalances names each balance that has a charge's topic, but won't see its refund. The totals would only omit it.
+func (o *command) warnOfOtherBalances(ctx context.Context, events []*event) error {
+	meters, err := o.log.Meters(ctx, oncelog.Linearizable)
+	for _, m := range meters {
+		hasTopic := func(e *event) bool { return e.state == refundable && m.Topics.Match(e.Topic) }
+		if m.IsBalance() && !m.Topics.Match(o.to) && slices.ContainsFunc(events, hasTopic) {
+			o.Warner.Warn(oncelog.Warning{Detail: fmt.Sprintf("the balance %s gives nothing back, because it lacks the topic %q", m.Name, o.to)})
+		}
+	}
+	return err
+}
+
 // checkNegatives returns an error if a negative event isn't a known refund. It may correct one of the charges, which a
 // refund would then give back a second time.
 func (o *command) checkNegatives(ctx context.Context, events []*event) error {

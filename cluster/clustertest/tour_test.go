@@ -35,6 +35,7 @@ func TestTour(t *testing.T) {
 	require.JSONEq(t, `{"status":"stored","topic":"order","event_id":"A-17","id":1}`, response)
 	tour.show("httpapi/publish.go", "Server.publish", "decodes the request")
 	tour.show("node/publish.go", "Node.publish", "queues the event for a batch")
+	tour.show("node/ingest/proposer.go", "Proposer.Run", "passes on each batch")
 	tour.show("node/forward.go", "Node.submit", "sends that to the leader")
 	tour.show("node/ingest/sequencer.go", "Sequencer.Submit", "joins batches into an entry")
 	tour.show("node/commit.go", "Node.commit", "has Raft replicate it")

@@ -30,11 +30,16 @@ type containedLog struct {
 	// name is the name of the container and of its empty image.
 	name    string
 	process procfs.Proc
+	// These apply to the next start. A key cache of 0 means the default.
+	memoryMiB, keyCacheMiB int
 }
+
+const containerMiB = 1024
 
 func newContainedLog(b *testing.B, dir string) *containedLog {
 	s := startSubjectWith(b, nodetest.Program(b), cluster.Options{Nodes: 1, Timeout: rig.Patience, Dir: dir, Pprof: true})
 	l := &containedLog{largeLog: largeLog{subject: s, node: s.Nodes()[0]}, name: fmt.Sprint("oncelog-keys-", os.Getpid())}
+	l.memoryMiB, l.keyCacheMiB = containerMiB, benchSize(b, keyCacheVariable, 0)
 	empty := filepath.Join(b.TempDir(), "empty.tar")
 	require.NoError(b, os.WriteFile(empty, make([]byte, 1024), 0o600))
 	docker(b, "import", empty, l.name)
@@ -55,11 +60,11 @@ func docker(b *testing.B, args ...string) string {
 // start runs a program with an empty page cache, and waits for its first receipt.
 func (l *containedLog) start(b *testing.B, program string) {
 	l.evict(b)
-	at, began := l.node.Addresses(), time.Now()
-	docker(b, "run", "--detach", "--pull", "never", "--name", l.name, "--memory", "1g", "--memory-swap", "1g",
+	at, memory, began := l.node.Addresses(), fmt.Sprint(l.memoryMiB, "m"), time.Now()
+	docker(b, "run", "--detach", "--pull", "never", "--name", l.name, "--memory", memory, "--memory-swap", memory,
 		"--network", "host", "--user", fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
 		"--volume", program+":/oncelog:ro", "--volume", l.node.Dir()+":/data", l.name,
-		"/oncelog", "serve", "--data-dir", "/data", "--key-cache-mib", strconv.Itoa(benchSize(b, keyCacheVariable, 0)),
+		"/oncelog", "serve", "--data-dir", "/data", "--key-cache-mib", strconv.Itoa(l.keyCacheMiB),
 		"--http-addr", at.HTTP, "--raft-addr", at.Raft, "--gossip-addr", at.Gossip, "--pprof-addr", at.Pprof)
 	pid, err := strconv.Atoi(docker(b, "inspect", "--format", "{{.State.Pid}}", l.name))
 	require.NoError(b, err)

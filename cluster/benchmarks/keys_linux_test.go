@@ -4,7 +4,6 @@ package benchmarks
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -31,6 +30,8 @@ const (
 	// keyCacheVariable sets key-cache-mib. Without it, the node has its default settings.
 	keyCacheVariable = "ONCELOG_KEYS_MIB"
 	loadVariable     = "ONCELOG_LOAD_SECONDS"
+	// publishedVariable, if set, makes the benchmark publish all keys, as a check of the generator.
+	publishedVariable = "ONCELOG_KEYS_PUBLISHED"
 	// sampleEvents is how many events are published before the keys are generated.
 	sampleEvents = 20 * batchEvents
 )
@@ -51,7 +52,7 @@ func BenchmarkManyKeys(b *testing.B) {
 	l.fill(b, largeCustomers, sampleEvents)
 	l.printSingles(b, "in a small log")
 	sample := l.sent.Load()
-	require.NoError(b, l.Stop(b.Context()))
+	l.command(b, "retention", "set", rig.UsageTopic, "--max-bytes", "100MB", "--yes")
 	lastLevel := l.grow(b, keys)
 
 	if earlier := os.Getenv(earlierVariable); earlier != "" {
@@ -63,22 +64,32 @@ func BenchmarkManyKeys(b *testing.B) {
 	l.printReads(b, "this program")
 	l.requireKnown(b, sample)
 	l.printSingles(b, "in the large log")
-	l.command(b, "retention", "set", rig.UsageTopic, "--max-bytes", "100MB", "--yes")
 	l.printBatches(b, load)
 	left := slices.DeleteFunc(slices.Clone(lastLevel), func(path string) bool { return unix.Access(path, unix.F_OK) != nil })
 	fmt.Printf("compactions have replaced %d of the last level's %d tables\n", len(lastLevel)-len(left), len(lastLevel))
 
+	l.fill(b, largeCustomers, 50*batchEvents) // so there are entries to replay
 	l.stop(b, "KILL")
 	l.start(b, nodetest.Program(b))
 	l.requireKnown(b, sample)
 	l.stop(b, "TERM")
+	if l.keyCacheMiB == 0 {
+		l.printRatesByMemory(b, keys, min(load, 15*time.Second))
+	}
 	began := time.Now()
 	l.command(b, "verify", "--data-dir", l.node.Dir())
 	fmt.Printf("verified in %.0f s\n", time.Since(began).Seconds())
 }
 
-// grow generates the keys, and returns the tables of the last level. The generator needs the store's internals.
+// grow adds the keys, stops the node, and returns the tables that it has generated for the last level.
 func (l *containedLog) grow(b *testing.B, keys int) (lastLevel []string) {
+	if os.Getenv(publishedVariable) != "" {
+		l.measure(b, l.batches(largeCustomers), keys)
+		require.NoError(b, l.Stop(b.Context()))
+		return nil
+	}
+	require.NoError(b, l.Stop(b.Context()))
+	// The generator needs the store's internals.
 	cmd := exec.CommandContext(b.Context(), "go", "test", "-vet=off", "-tags", "long", "../../raftfsm/store",
 		"-run", "^$", "-bench", "^BenchmarkGrowKeys$", "-benchtime", "1x", "-timeout", "0")
 	cmd.Env = append(os.Environ(), "ONCELOG_GROWN_STORE="+filepath.Dir(l.tableDir()), keysVariable+"="+strconv.Itoa(keys))
@@ -153,10 +164,8 @@ func (l *containedLog) printBatches(b *testing.B, load time.Duration) {
 	l.awaitQuiet(b)
 	limit := l.randomReads(b)
 	l.evict(b)
-	ctx, cancel := context.WithTimeout(b.Context(), load)
-	defer cancel()
 	w, before := l.batches(largeCustomers), readDevice(b, l.tableDir())
-	require.NoError(b, w.run(ctx))
+	w.runFor(b, load)
 	reads := float64(readDevice(b, l.tableDir()).reads-before.reads) / w.took.Seconds()
 	status, err := l.process.NewStatus()
 	require.NoError(b, err)
@@ -164,6 +173,21 @@ func (l *containedLog) printBatches(b *testing.B, load time.Duration) {
 	require.NoError(b, err)
 	fmt.Printf("batches: %.0f events/s, and %.0f reads/s including compactions; the disk allows %.0f\n", w.rate(), reads, limit)
 	fmt.Printf("at most %d MiB; %d open files; %s\n", status.VmHWM>>20, files, l.warning(b))
+}
+
+// printRatesByMemory restarts the node with other key caches. The container always leaves as much for everything else,
+// including the page cache.
+func (l *containedLog) printRatesByMemory(b *testing.B, keys int, load time.Duration) {
+	for _, bytesPerKey := range []float64{0.1, 0.25, 0.5, 1, 1.5} {
+		l.keyCacheMiB = max(int(bytesPerKey*float64(keys))>>20, 1)
+		l.memoryMiB = containerMiB*3/4 + l.keyCacheMiB
+		l.start(b, nodetest.Program(b))
+		l.printReads(b, fmt.Sprint(bytesPerKey, " bytes per key"))
+		w := l.batches(largeCustomers)
+		w.runFor(b, load)
+		fmt.Printf("%v bytes per key, in batches: %.0f events/s\n", bytesPerKey, w.rate())
+		l.stop(b, "TERM")
+	}
 }
 
 func (l *containedLog) warning(b *testing.B) string {

@@ -37,8 +37,9 @@ type lastCommit struct {
 
 // gatherAfter returns what the entry after a commit waits for.
 func gatherAfter(c lastCommit, now time.Time) gathering {
-	// A single command may be the batch of a lone publisher, whose next one has no others to join.
-	if c.events < crowdEvents || c.commands == 1 || c.bytes > crowdBytes {
+	// A single command may be the batch of a lone publisher, whose next one has no others to join. Two may be its
+	// holds and its settlements, which are faster in turns: the client then works on one while the other is committed.
+	if c.events < crowdEvents || c.commands <= 2 || c.bytes > crowdBytes {
 		return gathering{}
 	}
 	// A longer wait than a commit would cost more time than it saves.

@@ -57,6 +57,11 @@ func TestALightLoadWaitsForNothing(t *testing.T) {
 	require.LessOrEqual(t, slowest, 2*commitTime, "a few publishers only wait for the commit in progress")
 }
 
+func TestAClientsHoldsAndSettlementsDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
+	require.Zero(t, gatherAfter(lastCommit{events: 32, commands: 2, bytes: 20_000, took: commitTime}, time.Now()))
+}
+
 func TestGatheringEndsWhenTheCrowdHasLeft(t *testing.T) {
 	t.Parallel()
 	log := &scriptedLog{takes: commitTime}

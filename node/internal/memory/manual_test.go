@@ -26,7 +26,7 @@ func TestTheDefaultsFitTheManualsSizes(t *testing.T) {
 	const million, noHeapLimit = 1_000_000, math.MaxInt64
 
 	machine := number(`\| \*\*each machine.* (\d+) GiB`) << 30
-	keys := number(`\| keys .* (\d+) million`) * million * number(`\| keys .*?\| (\d+) bytes`)
+	keys := number(`\| keys .* (\d+) million`) * million * number(`\| keys .*?\| 0\.(\d\d) bytes`) / 100
 	require.LessOrEqual(t, keys, shareForKeys(machine, 0, noHeapLimit))
 	require.Greater(t, keys, shareForKeys(machine/2, 0, noHeapLimit), "a smaller machine would do")
 

@@ -29,6 +29,8 @@ type plan struct {
 	sendsCopies   bool
 	// mixesSettings gives each start of a node its own timeouts and memory, as during a rolling change.
 	mixesSettings bool
+	// profiles has the timeouts of the nodes that don't use the default ones.
+	profiles map[string]node.RaftProfile
 	// keepsSlowLeaders turns off the handover of a leader that is slow or has lost a link.
 	keepsSlowLeaders bool
 	// hasTestClock lets months pass. Such nodes can have neither backups nor wrong clocks.
@@ -114,6 +116,9 @@ func (p plan) configure(c *node.Config, random *rand.Rand) {
 	}
 	// One node only has room for a few indexes of keys, and one for none.
 	c.KeyCacheBytes = map[string]int64{"n2": 300, "n3": 1}[c.Name]
+	if profile, isSet := p.profiles[c.Name]; isSet {
+		c.RaftProfile = profile
+	}
 	if p.mixesSettings {
 		c.RaftProfile = oneOf(random, node.RaftFast, node.RaftDefault, node.RaftSlow)
 		c.KeyCacheBytes = oneOf[int64](random, 0, 300, 1)

@@ -10,6 +10,7 @@
 //   - It starts an election as soon as a quorum agrees that the leader is lost (lostleader.go).
 //   - It hands over leadership, on request or if this node can't open its term (handover.go).
 //   - It gives elections more time if a vote takes long (slowvote.go).
+//   - It keeps a node that can't hold its lease from winning every election (reelection.go).
 //   - Its transport has flow control (transport.go).
 //   - If the round trip to a follower takes 10 ms or more, it sends entries without waiting for the
 //     previous response. For nearer followers, a few large requests are faster (pipeline.go, distance.go).

@@ -90,6 +90,8 @@ type Group struct {
 	heardTick  atomic.Uint64
 	leadership leadership
 	proposals  proposals
+	// lastLeader is the last leader that this node has known, or nil.
+	lastLeader atomic.Pointer[uuid.UUID]
 	// busy is what Busy returns, in nanoseconds.
 	busy atomic.Int64
 	// votes passes the durations of votes to followLeader.

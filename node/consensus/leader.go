@@ -110,8 +110,11 @@ func (g *Group) setOpened(term uint64) {
 	g.leadership.opened = term
 }
 
-// leaderChanged wakes everyone waiting for a change of leader.
+// leaderChanged remembers the leader, and wakes everyone waiting for a change of leader.
 func (g *Group) leaderChanged() {
+	if id, known, _ := g.Leader(); known {
+		g.lastLeader.Store(&id)
+	}
 	g.leadership.mu.Lock()
 	defer g.leadership.mu.Unlock()
 	close(g.leadership.changed)

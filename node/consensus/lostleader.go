@@ -119,19 +119,26 @@ func (g *Group) lostLeader() (lostLeader, bool) {
 
 // isBestCandidate asks the other voters, and reports whether this node should start an election.
 func (g *Group) isBestCandidate(ctx context.Context, lost lostLeader) bool {
-	own := g.Self
 	voters := g.Voters()
-	reports := map[uuid.UUID]lossReport{own: g.report(ctx, lost)}
-	if !reports[own].Lost || !slices.Contains(voters, own) {
+	own := g.report(ctx, lost)
+	if !own.Lost || !slices.Contains(voters, g.Self) {
 		return false
 	}
+	reports := g.askVoters(ctx, voters, lost)
+	reports[g.Self] = own
+	return bestCandidate(reports, len(voters)) == g.Self
+}
+
+// askVoters returns the reports of the voters that respond in time, except for this node and the lost leader.
+func (g *Group) askVoters(ctx context.Context, voters []uuid.UUID, lost lostLeader) map[uuid.UUID]lossReport {
+	reports := make(map[uuid.UUID]lossReport)
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex // guards reports
 	for _, id := range voters {
 		// Asking a paused leader would make each round last the whole timeout.
-		if id == own || id == lost.Leader {
+		if id == g.Self || id == lost.Leader {
 			continue
 		}
 		asking.Go(func() {
@@ -144,7 +151,7 @@ func (g *Group) isBestCandidate(ctx context.Context, lost lostLeader) bool {
 		})
 	}
 	asking.Wait()
-	return bestCandidate(reports, len(voters)) == own
+	return reports
 }
 
 // bestCandidate returns the voter that should start an election, or uuid.Nil if less than a quorum

@@ -66,7 +66,9 @@ func (w *jobWorker) nextJob() history.Operation {
 
 // serve makes one attempt at a job, under a new holder's name.
 func (w *jobWorker) serve(ctx context.Context, job history.Operation) {
-	if w.random.IntN(12) == 0 { // an event with a limit competes with the holds
+	if w.random.IntN(6) == 0 { // an event with a limit competes with the holds
+		// Only a hold that was granted before the request began proves that there was no room.
+		sleep.For(ctx, oneOf(w.random, 0, spendingRound/20, spendingRound/10))
 		job.Limit = w.size.jobAllowance
 		w.insist(ctx, func() bool { return w.attempt(ctx, []history.Operation{job}) })
 		return

@@ -74,18 +74,23 @@ func (n *Node) publishRefund(ctx context.Context, r *metering.Refunding, refund 
 	if stored.Status == oncelog.Refused {
 		return receipt, metering.ErrRefundRefused
 	}
-	if n.group.Store.LastID() < stored.ID {
-		err = n.group.CatchUp(ctx)
-	}
-	if err == nil {
-		receipt, err = r.Describe(ctx, stored)
-	}
+	receipt, err = n.describeRefund(ctx, r, stored)
 	if err != nil {
 		// The error itself would claim that nothing was stored.
 		return receipt, fmt.Errorf("%w: the refund is event %d, but its amounts couldn't be read; repeat the request",
 			oncelog.ErrOutcomeUnknown, stored.ID)
 	}
 	return receipt, nil
+}
+
+// describeRefund reads the amounts of a stored refund, which this node may not have applied yet.
+func (n *Node) describeRefund(ctx context.Context, r *metering.Refunding, stored oncelog.Receipt) (oncelog.RefundReceipt, error) {
+	if n.group.Store.LastID() < stored.ID {
+		if err := n.group.CatchUp(ctx); err != nil {
+			return oncelog.RefundReceipt{}, err
+		}
+	}
+	return r.Describe(ctx, stored)
 }
 
 // asRefundError turns the error for an invalid batch into that of the refund in it. Other errors stay as they are.

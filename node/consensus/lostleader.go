@@ -39,6 +39,8 @@ type lossReport struct {
 	Lost  bool   `json:"lost"`
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
+	// Regressed means that the voter's votes are restricted (regression.go). Versions up to 0.10.0 don't send it.
+	Regressed bool `json:"regressed,omitempty"`
 }
 
 // watchLeader starts an election as soon as the voters agree that the leader is lost, until ctx
@@ -124,16 +126,16 @@ func (g *Group) isBestCandidate(ctx context.Context, lost lostLeader) bool {
 	if !own.Lost || !slices.Contains(voters, g.Self) {
 		return false
 	}
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
+	defer cancel()
 	reports := g.askVoters(ctx, voters, lost)
 	reports[g.Self] = own
 	return bestCandidate(reports, len(voters)) == g.Self
 }
 
-// askVoters returns the reports of the voters that respond in time, except for this node and the lost leader.
+// askVoters returns the reports of the voters that respond before ctx ends, except for this node and the lost leader.
 func (g *Group) askVoters(ctx context.Context, voters []uuid.UUID, lost lostLeader) map[uuid.UUID]lossReport {
 	reports := make(map[uuid.UUID]lossReport)
-	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
-	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex // guards reports
 	for _, id := range voters {
@@ -179,7 +181,11 @@ func bestCandidate(reports map[uuid.UUID]lossReport, voters int) (best uuid.UUID
 
 // ServeLostLeader serves MethodLostLeader.
 func (g *Group) ServeLostLeader(ctx context.Context, body []byte) rpc.Reply {
-	report := func(ctx context.Context, lost lostLeader) (lossReport, error) { return g.report(ctx, lost), nil }
+	report := func(ctx context.Context, lost lostLeader) (lossReport, error) {
+		r := g.report(ctx, lost)
+		r.Regressed = g.isRegressed()
+		return r, nil
+	}
 	return rpc.HandleJSON(report)(ctx, body)
 }
 

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -11,8 +12,8 @@ import (
 // leader again at any time, while it rejects all other candidates until its timeout. Each brief term restarts that
 // timeout. So such a node could win one term after another, and a healthy majority would never get its turn.
 
-// othersTurn is for how many election timeouts the other voters come first, after their leader was last heard. There
-// must be a limit, because the former leader may be the only node that they can vote for (see mayVoteFor).
+// othersTurn is for how many election timeouts the other voters come first, after this node has last heard a leader or
+// cast a vote. There must be a limit, because voters that respond may still fail to elect one of themselves.
 const othersTurn = 6
 
 // handlePreVote is the part of handle for a pre-vote. It denies the request of a leader that has just stepped down,
@@ -25,9 +26,7 @@ func (t *raftTransport) handlePreVote(ctx context.Context, rpc raft.RPC, request
 	}
 	// Ask in another goroutine, so that the other candidates' requests still get through.
 	t.tasks.start(func() {
-		voters := t.group.Voters()
-		responses := t.group.askVoters(ctx, voters, lostLeader{Leader: candidate, Term: term})
-		if withSelf := len(responses) + 1; withSelf <= len(voters)/2 {
+		if !t.group.hasMajorityWithout(ctx, lostLeader{Leader: candidate, Term: term}) {
 			t.toRaft(ctx, rpc)
 			return
 		}
@@ -39,4 +38,23 @@ func (t *raftTransport) handlePreVote(ctx context.Context, rpc raft.RPC, request
 func (g *Group) hasJustLed(id uuid.UUID) bool {
 	last := g.lastLeader.Load()
 	return last != nil && *last == id && g.Silence() < othersTurn*g.config.Timing.Election
+}
+
+// hasMajorityWithout reports whether this node and the voters that it reaches could elect another leader.
+func (g *Group) hasMajorityWithout(ctx context.Context, former lostLeader) bool {
+	voters := g.Voters()
+	// A node that hasn't heard of its promotion can't stand, although the former leader may need its vote.
+	if !slices.Contains(voters, g.Self) || g.isRegressed() {
+		return false
+	}
+	// If a voter is silent, the former leader must still get its response before its election ends.
+	ctx, cancel := context.WithTimeout(ctx, g.config.Timing.Election/4)
+	defer cancel()
+	votes := 1
+	for _, r := range g.askVoters(ctx, voters, former) {
+		if !r.Regressed {
+			votes++
+		}
+	}
+	return votes > len(voters)/2
 }

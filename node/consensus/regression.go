@@ -118,3 +118,6 @@ func (t *raftTransport) denyVote(rpc raft.RPC, term uint64) bool {
 // SetRegression sets what is missing from this node's disk, or nil once the node is up to date
 // again.
 func (g *Group) SetRegression(r *datadir.LogRegression) { g.Transport.regression.Store(r) }
+
+// isRegressed reports whether this node's votes are restricted.
+func (g *Group) isRegressed() bool { return g.Transport.regression.Load() != nil }

@@ -169,3 +169,9 @@ func (g *Group) LastCopy() time.Time {
 	}
 	return time.Time{}
 }
+
+// HasInstalledWithin reports whether this node has installed a copy of the store in the last d.
+func (g *Group) HasInstalledWithin(d time.Duration) bool {
+	at := g.installed.Load()
+	return at != nil && time.Since(*at) < d
+}

@@ -102,6 +102,8 @@ type Group struct {
 	copied sync.Map
 	// lastCopy is what LastCopy returns, or nil.
 	lastCopy atomic.Pointer[time.Time]
+	// installed is when this node last installed a copy of the store, or nil.
+	installed atomic.Pointer[time.Time]
 	// stopCopies cancels the verifications that Raft waits for.
 	stopCopies context.CancelFunc
 
@@ -209,7 +211,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	g.Truncation.Log = g.recent
 	fsm := watchedFSM{
 		FSM: g.FSM, store: g.Store, path: g.StorePath, fail: g.Fail,
-		advance: g.advance, busy: &g.busy,
+		advance: g.advance, busy: &g.busy, installed: &g.installed,
 	}
 	snapshots := raftfsm.NewSnapshots(g.Store)
 	snapshots.Hold = func(index uint64) func() {
@@ -386,8 +388,9 @@ type watchedFSM struct {
 	path  string
 	fail  func(error)
 	// advance is called after the store's applied index may have changed.
-	advance func()
-	busy    *atomic.Int64
+	advance   func()
+	busy      *atomic.Int64
+	installed *atomic.Pointer[time.Time]
 }
 
 // ApplyBatch implements raft.BatchingFSM. It usually takes milliseconds, but work that grows with the
@@ -408,5 +411,9 @@ func (f watchedFSM) ApplyBatch(logs []*raft.Log) []any {
 // Restore implements raft.FSM.
 func (f watchedFSM) Restore(source io.ReadCloser) error {
 	defer f.advance()
-	return f.FSM.Restore(source)
+	if err := f.FSM.Restore(source); err != nil {
+		return err
+	}
+	f.installed.Store(new(time.Now()))
+	return nil
 }

@@ -19,6 +19,9 @@ import (
 const (
 	// interval is the time between two decisions.
 	interval = time.Second
+	// reportPatience is how long a node that has installed a copy waits to hear that the backups have reached its new
+	// log. It covers several rounds of the backups, or an election.
+	reportPatience = time.Minute
 )
 
 // Keeper tells the truncation of the Raft log what the other members and the backups still need.
@@ -146,10 +149,17 @@ func (k *Keeper) observe(id uuid.UUID, answers map[uuid.UUID]membership.Answer) 
 func (k *Keeper) NeededForBackup() uint64 {
 	after := k.Backup()
 	first, _ := k.Group.Log.FirstIndex() // after an error, the log has stopped the node
-	if after == 0 || after+1 < first {
+	switch {
+	case after == 0:
 		return math.MaxUint64
+	case after+1 >= first:
+		return after
+	// This node's report may be from before its absence. If it's elected, it needs the entry where the backups really
+	// end, or it takes them for another history.
+	case k.Group.HasInstalledWithin(reportPatience):
+		return first
 	}
-	return after
+	return math.MaxUint64
 }
 
 func (k *Keeper) currentLimits() limits {

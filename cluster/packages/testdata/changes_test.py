@@ -208,9 +208,10 @@ class AWallet(unittest.TestCase):
         self.expect(acme="80", bolt="10")
 
     def refund_a_part(self):
-        key = re.search(r"For a partial refund.*?`(.*?)`", GUIDE, re.S)[1].replace("ID", "acme/part")
+        topic, key = re.search(r"For a partial refund.*?`(.*?)`.*?`(.*?)`", GUIDE, re.S).groups()
+        key = key.replace("ID", "acme/part")
         self.use("acme/part", "2026-11-07", usd=10)
-        self.log.publish("refund", {"customer": "acme", "usd": -4}, event_id=key, timestamp="2026-11-07")
+        self.log.publish(topic, {"customer": "acme", "usd": -4}, event_id=key, timestamp="2026-11-07")
         printed = shell("bin/oncelog refund --topic usage --since 2026-11-07 --until 2026-11-08 --yes", status=1)
         self.assertIn("1 not refundable", printed)
         self.expect(acme="74", bolt="10")

@@ -36,7 +36,7 @@ const (
 //
 // An entry first waits for disks and the network. Then comes its work: the state machine applies it. The next entry
 // starts 4/3 of that work after this one, so bulk gets three quarters of the state machine's time. docs/benchmarks.md
-// has the share of its rate that it keeps in practice. For example:
+// has the measured rates. For example:
 //
 //	wait     work     the next entry starts after
 //	2 ms     30 ms    40 ms, which is 8 ms after the end of this one

@@ -68,7 +68,10 @@ func TestHistoriesAtANodeOfAnEarlierRelease(t *testing.T) {
 	page.Await(historyRows, `.*usage, 1 event\|-7\|0\|-7\|0\|7`)
 	page.Choose("List", "This month")
 	page.Await(meterRows, `(?s).*bolt\|.*`)
-	require.Empty(t, page.Messages())
+	// Behind a balancer, only a rejected request shows that a node lacks usage=true, and the browser logs each one.
+	for _, message := range page.Messages() {
+		require.Regexp(t, `status of 400 .*/meters/wallet/totals\?.*&usage=true$`, message)
+	}
 	page = page.NewTab(t, balancer.URL+"/#meters?name=wallet&by.customer=bolt")
 	page.Await(browsertest.Text("#meter-past"), `(?s)Months.*-5.*History.*there is no history.*`)
 }

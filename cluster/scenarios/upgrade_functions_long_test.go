@@ -83,7 +83,7 @@ func TestSeveralFunctionsAndExpiryWaitForTheLastNodesUpgrade(t *testing.T) {
 
 	said, err := exec.CommandContext(ctx, earlier, "meter", "show", "rate", "--targets", first.URL()).CombinedOutput()
 	require.NoError(t, err)
-	require.Regexp(t, call.Timestamp.Format("2006-01-02 15:04")+` +1\n(?s).*no longer`, string(said))
+	require.Regexp(t, call.Timestamp.Format("2006-01-02 15:04")+` +1\n(?s).*doesn't keep earlier windows`, string(said))
 	said, err = exec.CommandContext(ctx, earlier, "meter", "show", "rate", "--at", "2020-01-01", "--empty", "--targets", first.URL()).CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(said), "expired: the meter no longer has")

@@ -28,7 +28,8 @@ import (
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
 	for _, earlier := range []releases.Release{
-		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last,
+		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
+		releases.BeforeRefunds, releases.Last,
 	} {
 		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
 	}
@@ -67,7 +68,9 @@ func requireSharedPlace(t *testing.T, released string) {
 // The release runs the restored logs, and must understand how this version calls them off.
 func TestEarlierReleasesSeeThatARestoreWasCalledOff(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last} {
+	for _, earlier := range []releases.Release{
+		releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.BeforeRefunds, releases.Last,
+	} {
 		t.Run(earlier.Version, func(t *testing.T) { requireCallOffIsSeen(t, earlier.Build(t)) })
 	}
 }

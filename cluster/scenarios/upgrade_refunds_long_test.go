@@ -20,7 +20,7 @@ import (
 // clock and lost replies are left out, because they need a temporary cluster.
 func TestGoingBackAfterRefunds(t *testing.T) {
 	t.Parallel()
-	this, earlier, place, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
+	this, earlier, place, ctx := nodetest.Program(t), releases.BeforeRefunds.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, this, t.TempDir(), place, 3)
 	log := c.Nodes()[2].Client() // this node goes back last
 	_, err := log.CreateMeter(ctx, oncelog.Meter{

@@ -46,7 +46,7 @@ func TestRollingUpgrade(t *testing.T) {
 		"the version before balances": releases.BeforeBalances, "the version before statements": releases.BeforeStatements,
 		"the version before Parquet": releases.BeforeParquet, "the version before the journal": releases.BeforeJournal,
 		"the version before thresholds": releases.BeforeThresholds, "the version before changes of meters": releases.BeforeChanges,
-		"the last release": releases.Last,
+		"the version before refunds": releases.BeforeRefunds, "the last release": releases.Last,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.Build(t)
@@ -62,7 +62,7 @@ func TestRollingUpgrade(t *testing.T) {
 			if earlier == releases.BeforeBalances {
 				t.Run("balances wait for all nodes", func(t *testing.T) { requireNoBalances(t, c, this) })
 			}
-			if earlier.Version == "0.10.0" {
+			if earlier == releases.BeforeRefunds {
 				t.Run("refunds need one upgraded node", func(t *testing.T) { requireRefundsAtOneNode(t, c, this) })
 			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {

@@ -120,7 +120,8 @@ func awaitStored(ctx context.Context, n *cluster.Node, topic string, events int)
 func programFor(t *testing.T, selection string) string {
 	t.Helper()
 	for _, release := range []releases.Release{
-		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.Last,
+		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
+		releases.BeforeRefunds, releases.Last,
 	} {
 		if release.Version == selection {
 			return release.Build(t)

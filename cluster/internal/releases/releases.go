@@ -45,8 +45,10 @@ var (
 	BeforeThresholds = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
 	// BeforeChanges has thresholds and keys that expire, but can't change a meter, and has no audit.
 	BeforeChanges = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
+	// BeforeRefunds can change a meter, but has no refunds, and ignores that a request is urgent.
+	BeforeRefunds = Release{"0.10.0", "b57fce598dcc64f28da18b751ebbed469f2ba7e6"}
 	// Last is the only release that users may run next to this version.
-	Last = Release{"0.10.0", "b57fce598dcc64f28da18b751ebbed469f2ba7e6"}
+	Last = Release{"0.11.0", "01d8ed759e5b4965a8351c8ef1842378de1d1399"}
 )
 
 // Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.

@@ -37,7 +37,7 @@ func (b *Builder) EncodeNext() (more bool) {
 }
 
 func (b *Builder) encodeTimes() {
-	d := &Directory{headers: make([]header, 1+len(b.fields))}
+	d := newDirectory(len(b.fields))
 	d.Seed = rand.Uint32() //nolint:forbidigo // It only tells this file from others.
 	d.Events = uint32(len(b.timestamps))
 	b.encoded.directory = d

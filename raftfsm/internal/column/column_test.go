@@ -214,3 +214,24 @@ func TestAFieldWithTooLargeADictionaryHasNoColumn(t *testing.T) {
 	require.True(t, d.Has([]int{0}))
 	require.False(t, d.Has([]int{0, 1}), "not even once the file has grown")
 }
+
+func TestAClosedReaderSharesNoPages(t *testing.T) {
+	t.Parallel()
+	const n = 100
+	b := NewBuilder(2, n)
+	add(b, amounts(n), 0, n)
+	file, d := encode(t, b)
+	var readers [2]Reader
+	for field := range readers {
+		readers[field].OpenField(bytes.NewReader(file), d, field)
+	}
+	for range 3 {
+		for field, want := range []string{"c2", "0.000042"} {
+			r := &readers[field]
+			codes, err := r.Read([]uint32{42})
+			require.NoError(t, err)
+			require.Equal(t, want, string(r.Value(codes[0]).Text))
+			r.Close()
+		}
+	}
+}

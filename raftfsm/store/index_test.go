@@ -32,7 +32,11 @@ func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
 
 // openWithFiles opens a small store with the index and the columns in o.
 func openWithFiles(t anyT, fs vfs.FS, fileIDs uint64, o Options) *Store {
-	s, err := Open("store", Options{
+	return openWithFilesIn(t, fs, "store", fileIDs, o)
+}
+
+func openWithFilesIn(t anyT, fs vfs.FS, dir string, fileIDs uint64, o Options) *Store {
+	s, err := Open(dir, Options{
 		FS: fs, Index: o.Index, Columns: o.Columns, indexFileIDs: fileIDs,
 		MemTableBytes: 1 << 20, FilterBytes: 64 << 10, CacheBytes: 1 << 20,
 	})
@@ -49,6 +53,10 @@ func updateIndex(t anyT, s *Store) {
 	require.NoError(t, s.indexer.Live().Update(t.Context(), view.Unpaced))
 }
 
+func updateTails(t anyT, s *Store) {
+	require.NoError(t, s.indexer.Live().UpdateTails(t.Context(), view.Unpaced))
+}
+
 func requireIndexed(t *testing.T, s *Store, want uint64) {
 	t.Helper()
 	_, through, ok := s.Indexed()
@@ -57,9 +65,9 @@ func requireIndexed(t *testing.T, s *Store, want uint64) {
 }
 
 func indexPaths(s *Store) (paths []string) {
-	names, _ := s.fs.List("store/index")
+	names, _ := s.fs.List(s.dir + "/index")
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		paths = append(paths, "store/index/"+name)
+		paths = append(paths, s.dir+"/index/"+name)
 	}
 	return paths
 }

@@ -165,27 +165,3 @@ func (r Reader) Bucket(bucket int) ([]byte, error) {
 	}
 	return entries, nil
 }
-
-// find returns the events with one of the hashes. ok is false if there are more than limit.
-func (r Reader) find(hashes []uint64, limit int) (found Candidates, ok bool, err error) {
-	for _, hash := range hashes {
-		bucket, tag := splitHash(hash)
-		entries, err := r.Bucket(bucket)
-		if err != nil {
-			return nil, false, err
-		}
-		for ; len(entries) >= EntryLen; entries = entries[EntryLen:] {
-			offset := binary.BigEndian.Uint32(entries) ^ tag
-			if offset >= MaxFileIDs { // the tags differ
-				continue
-			}
-			if len(found) == limit {
-				return nil, false, nil
-			}
-			id := r.header.First + uint64(offset)
-			found = append(found, Candidate{ID: id, block: id - uint64(binary.BigEndian.Uint16(entries[4:]))})
-		}
-	}
-	found.Sort()
-	return found, true, nil
-}

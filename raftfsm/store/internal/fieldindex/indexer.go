@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -58,11 +59,13 @@ type Indexer struct {
 	// Only [Indexer.Run] uses search. absentFields is its last result.
 	search       *fieldSearch
 	absentFields atomic.Pointer[[]string]
+	// tailsWanted has an element if a query has missed a tail since their last update began.
+	tailsWanted chan struct{}
 }
 
 // New returns an error if the name of a field is invalid. It doesn't touch the disk.
 func New(store view.Store, scan Scan, c Config) (_ *Indexer, err error) {
-	ix := &Indexer{config: c, store: store, scan: scan}
+	ix := &Indexer{config: c, store: store, scan: scan, tailsWanted: make(chan struct{}, 1)}
 	if len(c.Columns) > 0 {
 		ix.columns, err = eval.ParseColumns(c.Columns)
 		if err != nil {
@@ -94,9 +97,15 @@ func (ix *Indexer) Live() *Index { return ix.live.Load() }
 // SetLive starts to use the result of [Indexer.Open].
 func (ix *Indexer) SetLive(x *Index) { ix.live.Store(x) }
 
-// Run builds the index, and keeps it up to date until ctx ends.
+// Run builds the index, and keeps it up to date until ctx ends. It calls pace from two goroutines.
 func (ix *Indexer) Run(ctx context.Context, pace view.Pace) {
-	for ix.indexed != nil && ctx.Err() == nil {
+	if ix.indexed == nil {
+		return
+	}
+	var tails sync.WaitGroup
+	defer tails.Wait()
+	tails.Go(func() { ix.serveTails(ctx, pace) })
+	for ctx.Err() == nil {
 		wait := indexInterval
 		x := ix.Live()
 		x.BeginRound()

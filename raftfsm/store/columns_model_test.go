@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -45,7 +44,7 @@ func (w *columnTwins) open(t *rapid.T) {
 	if rapid.IntRange(0, 5).Draw(t, "fewer columns") == 5 {
 		o.Columns = twinColumns[:2]
 	}
-	w.indexed = openWithFiles(t, w.fs, w.fileIDs, o)
+	w.indexed = openWithFilesIn(t, w.fs, w.dir, w.fileIDs, o)
 }
 
 func (w *columnTwins) publish(t *rapid.T) {
@@ -106,9 +105,7 @@ func (w *columnTwins) drawAggregation(t *rapid.T) oncelog.Aggregation {
 }
 
 func (w *columnTwins) compare(t *rapid.T) {
-	if rapid.IntRange(0, 3).Draw(t, "lag") < 3 {
-		updateIndex(t, w.indexed)
-	}
+	w.catchUp(t)
 	for range 2 {
 		a := w.drawAggregation(t)
 		want, got := aggregate(t, w.plain, a, false), aggregate(t, w.indexed, a, rapid.Bool().Draw(t, "merge often"))
@@ -138,10 +135,7 @@ func checkColumnTwins(t *testing.T, logs int) (compared, fromColumns int) {
 			return
 		}
 		begun++
-		w := &columnTwins{compared: &compared, fromColumns: &fromColumns}
-		w.fs = &lockableFS{FS: vfs.NewMem()}
-		w.fileIDs = rapid.SampledFrom([]uint64{200, 3000, 10_000}).Draw(t, "ids per file")
-		w.plain = openIndexed(t, vfs.NewMem(), 0)
+		w := &columnTwins{twins: newTwins(t, 200, 3000, 10_000), compared: &compared, fromColumns: &fromColumns}
 		w.open(t)
 		w.publish(t)
 		t.Repeat(map[string]func(*rapid.T){

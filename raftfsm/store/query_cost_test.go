@@ -56,7 +56,7 @@ func visitsOf(s *Store, read func()) int {
 }
 
 // pagedIDs returns the ids of all events that a query selects, with a new query for each page.
-func pagedIDs(t testing.TB, s *Store, q oncelog.Query) []uint64 {
+func pagedIDs(t require.TestingT, s *Store, q oncelog.Query) []uint64 {
 	all := []uint64{}
 	for {
 		page := collect(t, s, q)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -21,12 +20,13 @@ func (w *twins) open(t *rapid.T) {
 	fields := rapid.SampledFrom([][]string{
 		{"customer"}, {"payload.customer"}, {"customer", "user.id", "customer.id", "source"}, {"user.id"}, nil,
 	}).Draw(t, "fields")
-	w.indexed = openIndexed(t, w.fs, w.fileIDs, fields...)
+	w.indexed = openWithFilesIn(t, w.fs, w.dir, w.fileIDs, Options{Index: fields})
 }
 
 func (w *twins) publish(t *rapid.T) {
 	random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 	size := rapid.SampledFrom([]int{1, 5, 60}).Draw(t, "batch")
+	secondOf := drawClock(t, random)
 	entries := make([]entry, rapid.SampledFrom([]int{70, 20, 1}).Draw(t, "batches"))
 	for i := range entries {
 		for range 1 + random.IntN(size) {
@@ -38,7 +38,7 @@ func (w *twins) publish(t *rapid.T) {
 			layout := []string{`{"customer":%s,"user":{"id":%d},"n":%d}`, `{"client":%s,"user.id":%d,"n":%d}`}[random.IntN(9)/8]
 			topic := []string{"a", "b", "rare"}[random.IntN(41)/20]
 			e := event(topic, fmt.Sprint(n), fmt.Sprintf(layout, customer, random.IntN(5), random.IntN(10)))
-			e.Source, e.Timestamp = []string{"x", "y"}[random.IntN(2)], time.Unix(int64(n+random.IntN(50)), 0).UTC()
+			e.Source, e.Timestamp = []string{"x", "y"}[random.IntN(2)], time.Unix(int64(secondOf(n)), 0).UTC()
 			entries[i].records = AppendRecord(entries[i].records, e)
 			w.events = append(w.events, oncelog.Record{ID: uint64(n + 1), Event: *e})
 		}
@@ -48,10 +48,37 @@ func (w *twins) publish(t *rapid.T) {
 	}
 }
 
-func (w *twins) compare(t *rapid.T) {
-	if w.indexed.indexer.Live() != nil && rapid.IntRange(0, 2).Draw(t, "lag") < 2 {
-		updateIndex(t, w.indexed)
+// drawClock returns a function that gives the n-th event its second.
+func drawClock(t *rapid.T, random *rand.Rand) func(n int) int {
+	clocks := map[string]func(n int) int{
+		"jitter":   func(n int) int { return n + random.IntN(50) },
+		"ties":     func(n int) int { return n - n%500 },
+		"stopped":  func(int) int { return 1000 },
+		"backfill": func(n int) int { return random.IntN(n + 1) },
+		"late": func(n int) int {
+			if random.IntN(30) == 0 {
+				return random.IntN(n + 1)
+			}
+			return n
+		},
 	}
+	return clocks[rapid.SampledFrom([]string{"jitter", "late", "ties", "stopped", "backfill"}).Draw(t, "clock")]
+}
+
+// comparePages pages through one customer's events by timestamp.
+func (w *twins) comparePages(t *rapid.T) {
+	q := oncelog.Query{
+		Where: []string{rapid.SampledFrom([]string{"customer=c1", "customer=c2", "customer=acme"}).Draw(t, "customer")},
+		Order: rapid.SampledFrom([]oncelog.Order{oncelog.ByTimeDescending, oncelog.ByTime}).Draw(t, "order"),
+	}
+	want := ids(collect(t, w.plain, q))
+	q.Limit = rapid.SampledFrom([]int{50, 20, 3}).Draw(t, "page")
+	require.Equal(t, want, pagedIDs(t, w.indexed, q), "%+v", q)
+}
+
+func (w *twins) compare(t *rapid.T) {
+	w.catchUp(t)
+	w.comparePages(t)
 	for range 3 {
 		q := drawQuery(t, w.events)
 		q.Where = rapid.SliceOfN(rapid.SampledFrom(twinConditions), 1, 2).Draw(t, "where")
@@ -68,8 +95,7 @@ func TestTheIndexChangesNoAnswer(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
-		w := &twins{fs: &lockableFS{FS: vfs.NewMem()}, fileIDs: rapid.SampledFrom([]uint64{200, 3000}).Draw(t, "ids per file")}
-		w.plain = openIndexed(t, vfs.NewMem(), 0)
+		w := new(newTwins(t, 200, 3000))
 		w.open(t)
 		w.publish(t)
 		t.Repeat(map[string]func(*rapid.T){

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"os"
 	"slices"
 	"sync"
 
@@ -16,10 +17,40 @@ import (
 type twins struct {
 	plain, indexed *Store
 	fs             *lockableFS
+	dir            string
 	fileIDs        uint64
 	// events has all events that were ever stored, and snapshots some earlier states.
 	events    []oncelog.Record
 	snapshots [][]byte
+}
+
+// newTwins returns twins whose indexed store isn't open yet. Some are on a real disk, where the files are mapped.
+func newTwins(t *rapid.T, fileIDs ...uint64) twins {
+	w := twins{
+		plain: openIndexed(t, vfs.NewMem(), 0), fs: &lockableFS{FS: vfs.NewMem()}, dir: "store",
+		fileIDs: rapid.SampledFrom(fileIDs).Draw(t, "ids per file"),
+	}
+	if rapid.IntRange(0, 3).Draw(t, "disk") < 3 {
+		return w
+	}
+	dir, err := os.MkdirTemp("", "twins")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	w.fs.FS, w.dir = vfs.Default, dir
+	return w
+}
+
+// catchUp builds the files, the tails, both or neither.
+func (w *twins) catchUp(t *rapid.T) {
+	if w.indexed.indexer.Live() == nil {
+		return
+	}
+	if rapid.IntRange(0, 3).Draw(t, "lag") < 3 {
+		updateIndex(t, w.indexed)
+	}
+	if rapid.Bool().Draw(t, "tails") {
+		updateTails(t, w.indexed)
+	}
 }
 
 // lockableFS deletes no file of the index while mu is locked.
@@ -121,6 +152,10 @@ func (w *twins) damage(t *rapid.T) {
 		copy(content[at:], slices.Concat(contentOf(w.fs, other), content)[at:])
 	case "gone":
 		require.NoError(t, w.fs.Remove(path))
+		return
+	}
+	if w.fs.FS == vfs.Default {
+		require.NoError(t, os.WriteFile(path, content, 0o600)) // in place, so that a mapping sees the damage
 		return
 	}
 	require.NoError(t, writeFile(w.fs, path, bytes.NewReader(content)))

@@ -55,12 +55,13 @@ func (l *Log) eventsByTime(
 		left = math.MaxInt
 	}
 	var examined oncelog.Moment
+	search := new(timeSearch)
 	for end := false; left > 0 && !end; {
 		if err := interruption(ctx, &q, examined); err != nil {
 			return err
 		}
 		most := min(left, SearchEvents)
-		found, reached, err := l.searchTimes(ctx, q, most, pace)
+		found, reached, err := l.searchTimes(ctx, search, q, most, pace)
 		if errors.Is(err, view.ErrRemoved) {
 			continue // the horizon has moved
 		}
@@ -107,6 +108,14 @@ func directed(order oncelog.Order, at layout.Instant) layout.Instant {
 		return ^at
 	}
 	return at
+}
+
+// directedSpan is directed for a span.
+func directedSpan(order oncelog.Order, s layout.Span) layout.Span {
+	if order == oncelog.ByTimeDescending {
+		return layout.Span{Least: ^s.Greatest, Greatest: ^s.Least}
+	}
+	return s
 }
 
 // firstPart returns the first keys whose records fit into ChunkBytes, but at least one.
@@ -177,17 +186,25 @@ type timeSearch struct {
 	examined sortKey
 	credit   int
 	paused   bool
+	// prefersTimeIndex means that a [candidateSearch] has given up. It stays set for the query's later searches.
+	prefersTimeIndex bool
 }
 
 // searchTimes returns up to most events of a query, sorted by time. With a filter, it may return
 // fewer events although there are more. reached is then the place up to which it has examined all
 // events. Otherwise reached is zero.
 func (l *Log) searchTimes(
-	ctx context.Context, q oncelog.Query, most int, pace view.Pace,
+	ctx context.Context, search *timeSearch, q oncelog.Query, most int, pace view.Pace,
 ) (found []sortKey, reached oncelog.Moment, err error) {
-	search := new(timeSearch)
 	if err := l.beginSearch(search, q, most); err != nil {
 		return nil, reached, err
+	}
+	if search.mayUseFieldIndex() {
+		if err := l.searchByField(ctx, search, pace); !errors.Is(err, errPrefersTimeIndex) {
+			return search.found, reached, err
+		}
+		search.prefersTimeIndex = true
+		search.found = nil
 	}
 	if err := l.runSearch(ctx, search, pace); err != nil || !search.paused {
 		return search.found, reached, err
@@ -198,6 +215,12 @@ func (l *Log) searchTimes(
 		return found, reached, nil // more events may match before examined
 	}
 	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).Time(), ID: search.examined.id}, nil
+}
+
+// mayUseFieldIndex reports whether a [candidateSearch] is worth a try. The plan's own scan already uses that index.
+func (s *timeSearch) mayUseFieldIndex() bool {
+	_, usesTimeIndex := s.blocks.(*timeScan)
+	return usesTimeIndex && !s.prefersTimeIndex && len(s.plan.scan.values.required) > 0
 }
 
 // pause decides after each step whether a search with a filter ends before it's complete. A rare
@@ -224,7 +247,9 @@ func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	if err != nil {
 		return err
 	}
-	*search = timeSearch{plan: p, most: most, within: layout.Always, rewrites: rewrites}
+	*search = timeSearch{
+		plan: p, most: most, within: layout.Always, rewrites: rewrites, prefersTimeIndex: search.prefersTimeIndex,
+	}
 	if !q.From.Timestamp.IsZero() {
 		search.after = sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
 	}
@@ -372,20 +397,33 @@ func (l *Log) searchStep(search *timeSearch, left *int) (more bool, err error) {
 // visit adds the block's wanted events to the search.
 func (s *timeSearch) visit(b layout.Block) {
 	for i, r := range b.Events() {
-		m := sortKey{
-			at: directed(s.plan.Order, r.Instant()), id: b.First + uint64(i), block: b.First, size: uint32(len(r)),
-		}
+		m := keyOf(s.plan.Order, &b, i, r)
 		// Without the check of within, a block with several spans would add its events once for each of them.
-		if !s.within.Has(m.at) || m.compare(s.after) <= 0 || m.id < s.plan.lo || m.id > s.plan.hi {
+		if !s.within.Has(m.at) || m.id < s.plan.lo || m.id > s.plan.hi {
 			continue
 		}
 		// The cheap comparison comes first, because match may have to parse the payload.
-		if last := s.last(); last != nil && m.compare(*last) > 0 || !s.plan.match(m.id, r) {
-			continue
+		if s.wants(m) && s.plan.match(m.id, r) {
+			s.add(m)
 		}
-		at, _ := slices.BinarySearchFunc(s.found, m, sortKey.compare)
-		s.found = slices.Insert(s.found[:min(len(s.found), s.most-1)], at, m)
 	}
+}
+
+// keyOf returns the key of r, which is a block's i-th record.
+func keyOf(order oncelog.Order, b *layout.Block, i int, r layout.Record) sortKey {
+	return sortKey{at: directed(order, r.Instant()), id: b.First + uint64(i), block: b.First, size: uint32(len(r))}
+}
+
+// wants reports whether a matching event with this key belongs in found.
+func (s *timeSearch) wants(m sortKey) bool {
+	last := s.last()
+	return m.compare(s.after) > 0 && (last == nil || m.compare(*last) <= 0)
+}
+
+// add adds a wanted key. If the search has enough, the key displaces the last one.
+func (s *timeSearch) add(m sortKey) {
+	at, _ := slices.BinarySearchFunc(s.found, m, sortKey.compare)
+	s.found = slices.Insert(s.found[:min(len(s.found), s.most-1)], at, m)
 }
 
 // last returns the last key found, if the search has found enough. It only wants earlier ones
@@ -399,10 +437,7 @@ func (s *timeSearch) last() *sortKey {
 
 // wanted returns the span in which the search may still want events, in the direction of the query.
 func (s *timeSearch) wanted() layout.Span {
-	w := s.plan.times
-	if s.plan.Order == oncelog.ByTimeDescending {
-		w = layout.Span{Least: ^w.Greatest, Greatest: ^w.Least}
-	}
+	w := directedSpan(s.plan.Order, s.plan.times)
 	if last := s.last(); last != nil {
 		w.Greatest = min(w.Greatest, last.at)
 	}

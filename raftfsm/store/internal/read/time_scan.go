@@ -62,7 +62,7 @@ func (sc *timeScan) next(r *view.Reader) (layout.Block, error) {
 		}
 		e := class.ahead[0]
 		class.ahead = class.ahead[1:]
-		sc.search.within = class.directed(e.Span)
+		sc.search.within = directedSpan(sc.search.plan.Order, e.Span)
 		if wanted, err := sc.wants(r, e.First); err != nil {
 			return layout.Block{}, err
 		} else if wanted {
@@ -182,7 +182,7 @@ func (sc *timeScan) nearest(r *view.Reader) (*timeClass, error) {
 		if len(class.ahead) == 0 || class.leastKey().compare(end) > 0 {
 			continue
 		}
-		if at := class.directed(class.ahead[0].Span).Least; best == nil || at < least {
+		if at := directedSpan(sc.search.plan.Order, class.ahead[0].Span).Least; best == nil || at < least {
 			best, least = class, at
 		}
 	}
@@ -274,12 +274,4 @@ func (c *timeClass) reach() layout.Instant {
 	}
 	// min keeps the sum from wrapping around.
 	return ^(least + min(^least, layout.ClassWidth(c.class)))
-}
-
-// directed converts a span to the direction of the query.
-func (c *timeClass) directed(s layout.Span) layout.Span {
-	if c.descending {
-		return layout.Span{Least: ^s.Greatest, Greatest: ^s.Least}
-	}
-	return s
 }

@@ -378,7 +378,7 @@ func (l *Log) searchStep(search *timeSearch, left *int) (more bool, err error) {
 	err = readBlocks(&r, search.blocks, func(b layout.Block) bool {
 		search.visit(b)
 		*left--
-		cost += b.Size() + blockCost
+		cost += workOf(&b) + blockCost
 		more = *left == 0 || cost >= stepBytes
 		return more
 	})
@@ -411,7 +411,7 @@ func (s *timeSearch) visit(b layout.Block) {
 
 // keyOf returns the key of r, which is a block's i-th record.
 func keyOf(order oncelog.Order, b *layout.Block, i int, r layout.Record) sortKey {
-	return sortKey{at: directed(order, r.Instant()), id: b.First + uint64(i), block: b.First, size: uint32(len(r))}
+	return sortKey{at: directed(order, r.Instant()), id: b.First + uint64(i), block: b.StoredFirst(), size: uint32(len(r))}
 }
 
 // wants reports whether a matching event with this key belongs in found.

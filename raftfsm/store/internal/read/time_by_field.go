@@ -125,7 +125,7 @@ func (c *candidateSearch) step() (err error) {
 			continue
 		}
 		r.Visits++
-		cost += b.Size() + blockCost
+		cost += workOf(&b) + blockCost
 		for i := range c.current.matches(b) {
 			if key := keyOf(c.current.Order, &b, i, b.Record(i)); c.search.wants(key) {
 				c.search.add(key)

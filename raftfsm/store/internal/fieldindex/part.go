@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -49,12 +47,14 @@ func (x *Index) PartAt(id uint64, h *view.Horizon) Part {
 func (x *Index) Find(p Part, required [][]uint64, limit int) (common Candidates, ok bool) {
 	switch {
 	case p.File != nil:
-		isIntact := x.read(p.File, func(file vfs.File) (err error) {
-			s := search{bucket: NewReader(file, &p.File.Header).Bucket, origin: p.File.First, ids: p.IDRange, limit: limit}
-			common, ok, err = s.findCommon(required)
-			return err
-		})
-		return common, ok && isIntact
+		file := x.NewScatteredReader(p.File)
+		defer func() { _ = file.Close() }() // It was only read.
+		s := search{bucket: NewReader(file, &p.File.Header).Bucket, origin: p.File.First, ids: p.IDRange, limit: limit}
+		common, ok, err := s.findCommon(required)
+		if err != nil {
+			x.NoteFailure(p.File, err)
+		}
+		return common, ok
 	case p.tail != nil:
 		bucket := func(number int) ([]byte, error) { return p.tail.table[number], nil }
 		common, ok, _ = search{bucket: bucket, origin: p.tail.First, ids: p.IDRange, limit: limit}.findCommon(required)

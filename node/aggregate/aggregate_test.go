@@ -60,7 +60,7 @@ func newTestRunnerWith(t *testing.T, o store.Options) *Runner {
 		}
 	})
 	r := NewRunner(s)
-	r.cores = newCores(3, r.cores.applied)
+	r.cores = newCores(3, r.cores.demand.applied)
 	return r
 }
 
@@ -112,7 +112,9 @@ func TestRunner(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		leaving := *r
 		leaving.cores = newCores(1, func() uint64 {
-			cancel() // after the first step
+			if leaving.cores.large.turns > 0 {
+				cancel() // in the middle of the scan
+			}
 			return 0
 		})
 		require.ErrorIs(t, leaving.Run(ctx, rowPerEvent, ignore), context.Canceled)
@@ -174,31 +176,5 @@ func TestSharesNeverWaitForEachOther(t *testing.T) {
 
 		require.ErrorIs(t, third.grow(t.Context(), 1), oncelog.ErrQueueFull)
 		require.Equal(t, time.Second, time.Since(start))
-	})
-}
-
-func TestScansYieldWhileEntriesAreApplied(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var index, entriesPerStep uint64
-		c := newCores(1, func() uint64 { return index })
-		steps := func(n int) time.Duration {
-			start := time.Now()
-			for range n {
-				require.NoError(t, c.run(t.Context(), func() error {
-					time.Sleep(time.Millisecond)
-					index += entriesPerStep
-					return nil
-				}))
-			}
-			return time.Since(start)
-		}
-		require.Equal(t, 100*time.Millisecond, steps(100))
-		entriesPerStep = 1
-		steps(1)
-		require.Equal(t, 500*time.Millisecond, steps(100))
-		entriesPerStep = 0
-		steps(10)
-		require.Equal(t, 100*time.Millisecond, steps(100))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -75,6 +76,19 @@ func TestOnlyASlowTotalNamesItsMissingColumns(t *testing.T) {
 	require.Empty(t, missing(oncelog.Aggregation{By: []string{"digit"}}))
 }
 
+func TestATotalWaitsBrieflyForItsColumns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		spare := semaphore.NewWeighted(10)
+		first, second, third := loan{from: spare}, loan{from: spare}, loan{from: spare}
+		require.True(t, first.await(t.Context(), 10, func() { require.Fail(t, "there was no need to wait") }))
+		require.True(t, second.await(t.Context(), 10, func() { time.AfterFunc(sparePatience/2, first.repay) }))
+		start := time.Now()
+		require.False(t, third.await(t.Context(), 10, func() {}))
+		require.Equal(t, sparePatience, time.Since(start))
+	})
+}
+
 func TestATotalWithoutSpareMemoryStillUsesTheTimeIndex(t *testing.T) {
 	t.Parallel()
 	r := newTestRunnerWith(t, store.Options{Columns: []string{"digit"}})
@@ -88,9 +102,11 @@ func TestATotalWithoutSpareMemoryStillUsesTheTimeIndex(t *testing.T) {
 	a := oncelog.Aggregation{Query: oncelog.Query{Since: time.Unix(testEvents, 0)}, By: []string{"digit"}}
 	result, err := query.NewResult(a)
 	require.NoError(t, err)
-	scan, err := r.newScan(t.Context(), a.Query, result)
+	r.spare = semaphore.NewWeighted(0)
+	j := r.newJob(result, 1)
+	defer j.pacer.pause()
+	scan, err := r.newScan(t.Context(), a.Query, j)
 	require.NoError(t, err)
-	j := job{cores: r.cores, spare: semaphore.NewWeighted(0), result: result, share: share{memory: r.memory}}
 	totals, err := j.run(t.Context(), scan, 1)
 	require.NoError(t, err)
 	require.EqualValues(t, singles, totals.Count)

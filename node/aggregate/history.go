@@ -82,7 +82,8 @@ func (r *Runner) eventsOf(ctx context.Context, row *accountRow, page *historyPag
 		After: row.account.First - 1, Before: row.through + 1,
 	}
 	return func(yield func(oncelog.Record, error) bool) {
-		for record, err := range r.store.PacedEvents(ctx, q, r.cores.run) {
+		log := pacedLog{r.store, &pacer{cores: r.cores}}
+		for record, err := range log.Events(ctx, q) {
 			if unfinished, ok := errors.AsType[*oncelog.UnfinishedError](err); ok {
 				err = unfinished.Cause // a history can't continue from the middle
 			}

@@ -46,6 +46,8 @@ func newMemory(limit int, patience time.Duration) *memory {
 type share struct {
 	memory          *memory
 	bytes, promised int
+	// beforeWait, if set, is called before the share waits for other shares.
+	beforeWait func()
 }
 
 // errNoMemory is the error of an aggregation that would fit if it were alone.
@@ -100,6 +102,9 @@ func (s *share) take(ctx context.Context, bytes int) error {
 				return errNoMemory
 			}
 			defer m.stalled.Unlock()
+		}
+		if s.beforeWait != nil {
+			s.beforeWait()
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, m.patience, errNoMemory)
 		defer cancel()

@@ -24,17 +24,22 @@ func (r *Runner) RunMeter(
 	if err != nil {
 		return err
 	}
-	j := job{cores: r.cores, result: result, share: share{memory: r.memory}, foldBytes: query.FoldBytes}
+	j := r.newJob(result, 1)
 	defer j.share.shrink(0)
 	fold, rows := result.NewFold(), 0
 	working := time.Now()
+	merge := func() error {
+		defer j.pacer.pause()
+		return j.merge(ctx, fold)
+	}
 	added := func() (err error) {
 		rows++
 		switch {
 		case rows == freeRows || fold.Full():
-			err = j.merge(ctx, fold)
+			err = merge()
 		case rows%stepRows == 0:
-			err = r.cores.restAfter(ctx, working)
+			j.pacer.becomeLarge()
+			err = r.cores.large.restAfter(ctx, working)
 		default:
 			return nil
 		}
@@ -76,7 +81,7 @@ func (r *Runner) RunMeter(
 		return err
 	}
 	if rows >= freeRows {
-		if err := j.merge(ctx, fold); err != nil {
+		if err := merge(); err != nil {
 			return err
 		}
 	}

@@ -64,5 +64,5 @@ func (r *Runner) buildingPace(ctx context.Context, step func() error) error {
 			return context.Cause(ctx)
 		}
 	}
-	return r.cores.run(ctx, step)
+	return r.cores.builder.run(ctx, step)
 }

@@ -2,6 +2,8 @@ package aggregate
 
 import (
 	"context"
+	"iter"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,16 +15,29 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// A core checks whether the node is busy once after each step, so that counts the steps.
+// blockTurns takes all turns of an idle node's queue for the rest of a test.
+func blockTurns(t *testing.T, q *queue) {
+	for range q.cores.count {
+		require.NoError(t, q.awaitTurn(t.Context()))
+		t.Cleanup(q.endTurn)
+	}
+}
+
+// The cores look at the applied index before and after each turn, so that shows whether a read has taken turns.
 func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 	t.Parallel()
-	r, steps := newTestRunner(t), 0
-	r.cores = newCores(1, func() uint64 {
-		steps++
-		return 0
-	})
+	r := newTestRunner(t)
+	var looks *atomic.Int64
+	// A turn that has expired may still be ending when its read returns, so each case gets new cores.
+	resetCores := func() {
+		looks = new(atomic.Int64)
+		counted := looks
+		r.cores = newCores(1, func() uint64 {
+			counted.Add(1)
+			return 0
+		})
+	}
 	events := func(ctx context.Context, q oncelog.Query) (n int, err error) {
-		steps = 0
 		for _, err = range r.Events(ctx, q) {
 			if err == nil {
 				n++
@@ -37,37 +52,40 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 		isPaced bool
 	}{
 		{"all events", oncelog.Query{}, testEvents, false},
-		{"frequent matches", oncelog.Query{Where: []string{"digit<5"}}, testEvents / 2, false},
+		{"a reader that continues", oncelog.Query{After: 10, Where: []string{"digit<5"}}, testEvents/2 - 5, false},
+		{"a key", oncelog.Query{Topics: []string{"usage"}, EventID: "7", Where: []string{"n=7"}}, 1, false},
+		{"a customer's page", oncelog.Query{Where: []string{"digit=5"}, Order: oncelog.ByIDDescending, Limit: 50}, 50, true},
 		{"a reader that is up to date", oncelog.Query{After: testEvents - 1000, Where: []string{"n=7"}}, 0, false},
 		{"a rare match", oncelog.Query{Where: []string{"n=7"}}, 1, true},
 		{"a query that can't report its progress", oncelog.Query{Source: "other"}, 0, false},
 		{"a rare match by time", oncelog.Query{Where: []string{"n=7"}, Order: oncelog.ByTimeDescending}, 1, true},
 	} {
+		resetCores()
 		found, err := events(t.Context(), c.query)
 		require.NoError(t, err, c.name)
 		require.Equal(t, c.found, found, c.name)
-		require.Equal(t, c.isPaced, steps > 0, c.name)
+		require.Equal(t, c.isPaced, looks.Load() > 0, c.name)
 	}
 
 	t.Run("the search for warnings", func(t *testing.T) {
 		// The search ends after a second. On a virtual clock, even a busy machine is fast enough.
 		synctest.Test(t, func(t *testing.T) {
-			steps = 0
+			resetCores()
 			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{By: []string{"absent"}}, nil), 1)
-			require.Positive(t, steps)
-			steps = 0
+			require.Positive(t, looks.Load())
+			resetCores()
 			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Source: "other"}}, nil), 1)
-			require.Positive(t, steps)
+			require.Positive(t, looks.Load())
 		})
 	})
 	t.Run("a search for warnings that gets no turn claims nothing", func(t *testing.T) {
-		r.cores.turns <- struct{}{}
-		defer func() { <-r.cores.turns }()
+		resetCores()
+		blockTurns(t, &r.cores.small)
 		require.Empty(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{"absent=1"}}}, nil))
 	})
 	t.Run("a search that gets no turn in time still advances", func(t *testing.T) {
-		r.cores.turns <- struct{}{}
-		defer func() { <-r.cores.turns }()
+		resetCores()
+		blockTurns(t, &r.cores.small)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		_, err := events(ctx, oncelog.Query{Where: []string{"absent"}})
@@ -85,10 +103,57 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 		for least, where := range map[int][]string{0: {"n=7"}, 5: nil} {
 			selection, err := m.Plan.Select(&oncelog.MeterQuery{Where: where})
 			require.NoError(t, err)
-			steps = 0
+			resetCores()
 			require.NoError(t, r.RunMeter(t.Context(), m, &selection, 0, ignore))
-			require.GreaterOrEqual(t, steps, least, where)
-			require.Equal(t, least > 0, steps > 0, where)
+			require.GreaterOrEqual(t, int(looks.Load()), least, where)
+			require.Equal(t, least > 0, looks.Load() > 0, where)
 		}
+	})
+}
+
+func TestASmallReadNeverWaitsBehindALargeOne(t *testing.T) {
+	t.Parallel()
+	r := newTestRunnerWith(t, store.Options{Index: []string{"n"}, Columns: []string{"n", "digit"}})
+	buildColumns(t, r)
+	r.cores = newCores(3, func() uint64 { return 0 })
+	blockTurns(t, &r.cores.large)
+	blockTurns(t, &r.cores.builder)
+	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTimeDescending} {
+		var found []uint64
+		for record, err := range r.Events(t.Context(), oncelog.Query{Where: []string{"n=7"}, Order: order}) {
+			require.NoError(t, err)
+			found = append(found, record.ID)
+		}
+		require.Equal(t, []uint64{8}, found)
+	}
+	totals, _ := totalsOf(t, r, oncelog.Aggregation{Query: oncelog.Query{Where: []string{"n=7"}}, By: []string{"digit"}})
+	require.EqualValues(t, 1, totals.Count)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	require.ErrorIs(t, r.Run(ctx, rowPerEvent, ignore), context.DeadlineExceeded, "a large total needs the other queue")
+}
+
+func TestNoTurnIsHeldWhileAClientReads(t *testing.T) {
+	t.Parallel()
+	r := newTestRunner(t)
+	requireNoTurn := func() {
+		var turns int
+		r.cores.update(func() { turns = r.cores.small.turns + r.cores.large.turns })
+		require.Zero(t, turns)
+	}
+	// On a virtual clock, no small turn expires.
+	synctest.Test(t, func(t *testing.T) {
+		for _, err := range r.Events(t.Context(), oncelog.Query{Where: []string{"digit=3"}, Order: oncelog.ByIDDescending}) {
+			require.NoError(t, err)
+			requireNoTurn()
+		}
+		for _, q := range []oncelog.Query{{}, {Before: 10}, {Topics: []string{"absent"}}} {
+			require.NoError(t, r.Run(t.Context(), oncelog.Aggregation{Query: q}, func(oncelog.Totals, iter.Seq[oncelog.Row]) error {
+				requireNoTurn()
+				return nil
+			}))
+		}
+		requireNoTurn()
 	})
 }

@@ -32,7 +32,7 @@ func (r *Runner) RunStatement(
 			return err
 		}
 		r.memory.limitGarbage()
-		err := r.cores.restAfter(ctx, working)
+		err := r.cores.large.restAfter(ctx, working)
 		working = time.Now()
 		return err
 	})

@@ -1,0 +1,194 @@
+package aggregate
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// writes are entries at regular times.
+type writes struct {
+	interval, applying time.Duration
+}
+
+var (
+	noWrites    = writes{interval: time.Hour}
+	trickle     = writes{200 * time.Millisecond, 50 * time.Microsecond}
+	lightWrites = writes{5 * time.Millisecond, 50 * time.Microsecond}
+	bulkWrites  = writes{5 * time.Millisecond, 2 * time.Millisecond}
+	hugeEntries = writes{100 * time.Millisecond, 40 * time.Millisecond}
+)
+
+// coresNextTo returns the cores of a node whose writes begin now. It needs a virtual clock.
+func coresNextTo(n int, w writes) *cores {
+	start := time.Now()
+	entries := func() time.Duration { return time.Since(start) / w.interval }
+	c := newCores(n, func() uint64 { return uint64(entries()) })
+	c.demand.busy = func() time.Duration { return entries() * w.applying }
+	return c
+}
+
+// readers each repeat a read of some steps.
+type readers struct{ count, steps int }
+
+const testStep = 2 * time.Millisecond
+
+var (
+	largeTotal = readers{count: 8, steps: 1 << 30}
+	smallCrowd = readers{count: 32, steps: 1}
+)
+
+// coresUsed returns how many cores each kind of readers uses on average, and then the index's builder.
+func coresUsed(t *testing.T, c *cores, builds bool, kinds ...readers) []float64 {
+	const warmUp, measured = 2 * time.Second, 4 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), warmUp+measured)
+	defer cancel()
+	steps, from := make([]atomic.Int64, len(kinds)+1), time.Now().Add(warmUp)
+	stepOf := func(kind int) func() error {
+		return func() error {
+			time.Sleep(testStep)
+			if time.Now().After(from) {
+				steps[kind].Add(1)
+			}
+			return nil
+		}
+	}
+	var running sync.WaitGroup
+	for kind, r := range kinds {
+		for range r.count {
+			running.Go(func() { r.read(ctx, c, stepOf(kind)) })
+		}
+	}
+	for builds && c.builder.run(ctx, stepOf(len(kinds))) == nil {
+	}
+	running.Wait()
+	var used []float64
+	for i := range steps {
+		used = append(used, float64(steps[i].Load())*float64(testStep)/float64(measured))
+	}
+	for _, q := range c.queues() {
+		require.Zero(t, q.turns, "a turn has leaked")
+		require.Empty(t, q.waiting)
+	}
+	return used
+}
+
+func (r readers) read(ctx context.Context, c *cores, step func() error) {
+	for ctx.Err() == nil {
+		p := pacer{cores: c}
+		for done := 0; done < r.steps && p.run(ctx, step) == nil; done++ {
+		}
+		p.pause()
+	}
+}
+
+func TestReadsGetTheCoresThatWritesLeave(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cores  int
+		writes writes
+		want   float64
+	}{
+		"idle":                       {2, noWrites, 2},
+		"five events a second":       {2, trickle, 1.87},
+		"light writes":               {2, lightWrites, 1},
+		"light writes, eight cores":  {8, lightWrites, 7},
+		"light writes, one core":     {1, lightWrites, 0.5},
+		"moderate writes":            {8, writes{time.Millisecond, 3 * time.Millisecond / coresPerLoad}, 5},
+		"bulk":                       {2, bulkWrites, 0.4},
+		"bulk, one core":             {1, bulkWrites, 0.2},
+		"bulk in a few huge entries": {2, hugeEntries, 0.4},
+	} {
+		for kind, r := range map[string]readers{"large": largeTotal, "small": smallCrowd} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					require.InEpsilon(t, c.want, coresUsed(t, coresNextTo(c.cores, c.writes), false, r)[0], 0.05)
+				})
+			})
+		}
+	}
+}
+
+func TestNoKindOfReadStarvesAnother(t *testing.T) {
+	t.Parallel()
+	for budget, w := range map[float64]writes{1: lightWrites, 0.4: bulkWrites} {
+		synctest.Test(t, func(t *testing.T) {
+			for _, used := range coresUsed(t, coresNextTo(2, w), true, largeTotal, smallCrowd) {
+				require.InEpsilon(t, budget/3, used, 0.05)
+			}
+		})
+	}
+}
+
+func TestReadsRecoverAfterBulk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := coresNextTo(2, bulkWrites)
+		coresUsed(t, c, false, largeTotal)
+		c.update(func() {
+			applied, busy := c.demand.applied(), c.demand.busy()
+			c.demand.applied = func() uint64 { return applied }
+			c.demand.busy = func() time.Duration { return busy }
+		})
+		require.InEpsilon(t, 2, coresUsed(t, c, false, largeTotal)[0], 0.01)
+	})
+}
+
+func TestALoneSmallReadNeverRests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := coresNextTo(2, bulkWrites)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		step := func() error {
+			time.Sleep(testStep)
+			return nil
+		}
+		var scanning sync.WaitGroup
+		scanning.Go(func() { largeTotal.read(ctx, c, step) })
+		time.Sleep(time.Second) // until the total counts as large
+		for range 50 {
+			time.Sleep(37 * time.Millisecond)
+			start, p := time.Now(), pacer{cores: c}
+			require.NoError(t, p.run(ctx, step))
+			p.pause()
+			require.Equal(t, testStep, time.Since(start))
+		}
+		stop()
+		scanning.Wait()
+	})
+}
+
+func TestAReadThatWaitsForTheDiskLetsTheNextOneBegin(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := coresNextTo(1, noWrites)
+		stuck, next, start := pacer{cores: c}, pacer{cores: c}, time.Now()
+		require.NoError(t, stuck.begin(t.Context()))
+		require.NoError(t, next.begin(t.Context()))
+		require.Equal(t, longestSmallTurn, time.Since(start))
+		stuck.pause()
+		next.pause()
+		require.Zero(t, c.small.turns)
+	})
+}
+
+func TestARestAfterASlowStepIsLimited(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := coresNextTo(2, bulkWrites)
+		require.NoError(t, c.large.run(t.Context(), func() error {
+			time.Sleep(time.Minute)
+			return nil
+		}))
+		start := time.Now()
+		require.NoError(t, c.large.run(t.Context(), func() error { return nil }))
+		require.InDelta(t, maxRest, time.Since(start), float64(maxRest/10))
+	})
+}

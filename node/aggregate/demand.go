@@ -1,0 +1,63 @@
+package aggregate
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// writingPeriod is how long writes keep a core after the node has applied an entry. Under load, entries come more
+	// often than that, while a trickle of events hardly slows a scan down.
+	writingPeriod = 25 * time.Millisecond
+	// loadPeriod is about how far back the load looks. One slow entry changes it little, but a bulk load shows within
+	// a tenth of a second.
+	loadPeriod = 500 * time.Millisecond
+	// coresPerLoad converts the load into cores. Applying is a small part of a write, next to HTTP, Raft and
+	// compactions. The factor fits single events, for which that part is the smallest.
+	coresPerLoad = 16
+	// leastShare is the share of the cores that reads keep, however much the writes need.
+	leastShare = 0.2
+)
+
+// demand estimates how many cores the writes need. It isn't safe for concurrent use.
+type demand struct {
+	// applied returns the index of the last Raft entry that the node has applied, and busy the total time that it
+	// has spent applying entries.
+	applied func() uint64
+	busy    func() time.Duration
+
+	// These are their last results, and the time when the index changed.
+	lastApplied uint64
+	lastBusy    time.Duration
+	appliedAt   time.Time
+	// load is a moving average of the share of its time that the node spends applying entries.
+	load float64
+}
+
+// measure updates the estimate. elapsed is the time since the last call.
+func (d *demand) measure(now time.Time, elapsed time.Duration) {
+	if index := d.applied(); index != d.lastApplied {
+		d.lastApplied = index
+		d.appliedAt = now
+	}
+	if elapsed <= 0 {
+		return
+	}
+	busy := d.busy()
+	latest := float64(busy-d.lastBusy) / float64(elapsed)
+	weight := -math.Expm1(-float64(elapsed) / float64(loadPeriod))
+	d.load += weight * (latest - d.load)
+	d.lastBusy = busy
+}
+
+// leftOf returns how many of the cores are left for reads.
+func (d *demand) leftOf(cores float64, now time.Time) float64 {
+	// Even a few writes need an idle core, which notices their requests. A single core can only be idle at times.
+	least := min(1, cores/2)
+	needed := coresPerLoad * d.load
+	// Large entries can be further apart than writingPeriod, so the load must be low too.
+	if needed < least && now.Sub(d.appliedAt) >= writingPeriod {
+		return cores
+	}
+	return max(cores-max(needed, least), leastShare*cores)
+}

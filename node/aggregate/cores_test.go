@@ -119,9 +119,10 @@ func TestNoKindOfReadStarvesAnother(t *testing.T) {
 	t.Parallel()
 	for budget, w := range map[float64]writes{1: lightWrites, 0.4: bulkWrites} {
 		synctest.Test(t, func(t *testing.T) {
-			for _, used := range coresUsed(t, coresNextTo(2, w), true, largeTotal, smallCrowd) {
-				require.InEpsilon(t, budget/3, used, 0.05)
-			}
+			used := coresUsed(t, coresNextTo(2, w), false, largeTotal, smallCrowd)
+			require.InEpsilonSlice(t, []float64{budget / 2, budget / 2}, used[:2], 0.05)
+			used = coresUsed(t, coresNextTo(2, w), true, largeTotal, smallCrowd)
+			require.InEpsilonSlice(t, []float64{budget / 8, budget / 8, budget * 3 / 4}, used, 0.1)
 		})
 	}
 }

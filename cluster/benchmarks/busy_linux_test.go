@@ -41,6 +41,7 @@ func BenchmarkChecksNextToBulk(b *testing.B) {
 	}{
 		{"idle", nextTo(bulkLoad{})},
 		{"6x1000", nextTo(bulkLoad{publishers: 6, batch: 1000})},
+		{"total", biller.nextToBulkAndTotal},
 		{"96x1000", nextTo(bulkLoad{publishers: 96, batch: 1000})},
 		{"48x5000", nextTo(bulkLoad{publishers: 48, batch: 5000})},
 		{"maximal", nextTo(bulkLoad{publishers: 1, batch: maximalBatch, most: maximalBatch})},
@@ -114,6 +115,25 @@ func nextTo(load bulkLoad) func(biller, *testing.B) turnResult {
 		maps.Copy(result, bulk)
 		return result
 	}
+}
+
+// nextToBulkAndTotal measures checks next to six publishers, and to a total that scans the first million events.
+func (s biller) nextToBulkAndTotal(b *testing.B) turnResult {
+	totals := &workload{workers: 1, size: 1, work: func(ctx context.Context, _ int, more func() bool) (err error) {
+		a := oncelog.Aggregation{Query: oncelog.Query{Before: 1_000_000}, By: []string{"note"}}
+		for err == nil && more() {
+			_, err = s.log.Aggregate(ctx, a, oncelog.Linearizable)
+		}
+		return err
+	}}
+	ctx, stop := context.WithCancel(b.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- totals.run(ctx) }()
+	result := nextTo(bulkLoad{publishers: 6, batch: 1000})(s, b)
+	stop()
+	require.NoError(b, <-ended)
+	return result
 }
 
 func (s biller) bulkTurn(b *testing.B, load bulkLoad) turnResult {

@@ -58,14 +58,17 @@ func docker(b *testing.B, args ...string) string {
 }
 
 // start runs a program with an empty page cache, and waits for its first receipt.
-func (l *containedLog) start(b *testing.B, program string) {
+func (l *containedLog) start(b *testing.B, program string, flags ...string) {
 	l.evict(b)
 	at, memory, began := l.node.Addresses(), fmt.Sprint(l.memoryMiB, "m"), time.Now()
-	docker(b, "run", "--detach", "--pull", "never", "--name", l.name, "--memory", memory, "--memory-swap", memory,
+	args := []string{
+		"run", "--detach", "--pull", "never", "--name", l.name, "--memory", memory, "--memory-swap", memory,
 		"--network", "host", "--user", fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
-		"--volume", program+":/oncelog:ro", "--volume", l.node.Dir()+":/data", l.name,
+		"--volume", program + ":/oncelog:ro", "--volume", l.node.Dir() + ":/data", l.name,
 		"/oncelog", "serve", "--data-dir", "/data", "--key-cache-mib", strconv.Itoa(l.keyCacheMiB),
-		"--http-addr", at.HTTP, "--raft-addr", at.Raft, "--gossip-addr", at.Gossip, "--pprof-addr", at.Pprof)
+		"--http-addr", at.HTTP, "--raft-addr", at.Raft, "--gossip-addr", at.Gossip, "--pprof-addr", at.Pprof,
+	}
+	docker(b, append(args, flags...)...)
 	pid, err := strconv.Atoi(docker(b, "inspect", "--format", "{{.State.Pid}}", l.name))
 	require.NoError(b, err)
 	event := l.appendNext(nil, largeCustomers, "")

@@ -368,6 +368,11 @@ func (c *bareConn) post(path string, appendBody func([]byte) []byte) error {
 	const head = "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
 	c.body = appendBody(c.body[:0])
 	c.request = append(fmt.Appendf(c.request[:0], head, path, c.host, len(c.body)), c.body...)
+	return c.exchange()
+}
+
+// exchange sends the request, and reads the response's body into text.
+func (c *bareConn) exchange() error {
 	if _, err := c.Write(c.request); err != nil {
 		return err
 	}

@@ -110,6 +110,8 @@ func TestATotalIgnoresTailsOfALaterState(t *testing.T) {
 	publishCalls(t, s, 200, 0)
 	scan := newScan(t, s, customer7)
 	trim(t, s, "rare", Keep{From: 100})
-	updateTails(t, s)
+	for !isInMemory(s, 200) { // the trim's cleaning may overtake an update
+		updateTails(t, s)
+	}
 	require.Equal(t, []uint64{7, 107}, finishTotal(t, scan, customer7).answer.ids)
 }

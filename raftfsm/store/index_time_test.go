@@ -69,3 +69,20 @@ func TestALargeCustomersListByTimestampStillReadsFewBlocks(t *testing.T) {
 	require.Equal(t, ids(naive(all, oncelog.Query{Order: q.Order, Limit: q.Limit})), ids(got))
 	require.Less(t, visits, 100, "a file has 200 blocks")
 }
+
+// With a late event in each file, even the shortest span overlaps them all.
+func TestANarrowListByTimestampSkipsFilesWithLateEvents(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 100, "customer")
+	for range 200 {
+		late := event("call", fmt.Sprint("late", s.LastID()), `{"customer":7}`)
+		late.Timestamp = time.Unix(0, 0)
+		publish(t, s, late)
+		publishCalls(t, s, 99, 1)
+	}
+	updateIndex(t, s)
+	q := oncelog.Query{Where: customer7.Where, Order: oncelog.ByTime, Since: time.Unix(100, 0), Until: time.Unix(200, 0), Limit: 1000}
+	var got []oncelog.Record
+	require.Less(t, visitsOf(s, func() { got = collect(t, s, q) }), 100)
+	require.Equal(t, []uint64{106}, ids(got))
+}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
@@ -39,10 +41,16 @@ func (l *Log) searchByField(ctx context.Context, search *timeSearch, pace view.P
 	if err := c.listParts(); err != nil {
 		return err
 	}
+	begun := time.Now()
+	deadline, hasDeadline := ctx.Deadline()
 	for isFirst := true; !c.isDone(); isFirst = false {
-		// Only the time index can tell a late search where to continue.
-		if !isFirst && ctx.Err() != nil {
+		// Only the time index can tell a late search where to continue, so it gets half of the time to make progress.
+		isLate := hasDeadline && time.Since(begun) >= time.Until(deadline)
+		if !isFirst && isLate {
 			return errPrefersTimeIndex
+		}
+		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
+			return err
 		}
 		if err := stepIf(ctx, pace, !isFirst, c.step); err != nil {
 			return err
@@ -58,6 +66,7 @@ func (c *candidateSearch) listParts() error {
 	p := &c.search.plan
 	var uncovered []fieldindex.Part
 	var uncoveredIDs uint64
+	selected, partial := timesOf(&oncelog.Query{Since: p.Since, Until: p.Until}), 0
 	for id := p.lo; id <= p.hi; {
 		part := c.index.PartAt(id, p.horizon)
 		part.IDRange = layout.IDRange{First: id, Last: min(part.Last, p.hi)}
@@ -68,12 +77,15 @@ func (c *candidateSearch) listParts() error {
 			uncoveredIDs += part.Last - part.First + 1
 		case c.wants(&part):
 			c.parts = append(c.parts, part)
+			if !selected.Encloses(part.Times) {
+				partial++
+			}
 		}
 	}
 	if uncoveredIDs > 0 {
 		p.scan.values.noteUncovered()
 	}
-	if uncoveredIDs > p.log.indexer.UsualLag() {
+	if uncoveredIDs > p.log.indexer.UsualLag() || partial > partialFiles {
 		return errPrefersTimeIndex
 	}
 	slices.SortFunc(c.parts, func(a, b fieldindex.Part) int { return c.leastKey(&a).compare(c.leastKey(&b)) })
@@ -126,13 +138,29 @@ func (c *candidateSearch) step() (err error) {
 		}
 		r.Visits++
 		cost += workOf(&b) + blockCost
-		for i := range c.current.matches(b) {
-			if key := keyOf(c.current.Order, &b, i, b.Record(i)); c.search.wants(key) {
-				c.search.add(key)
-			}
-		}
+		c.visit(&b)
 	}
 	return nil
+}
+
+// visit adds the wanted events that a block has in the current part.
+func (c *candidateSearch) visit(b *layout.Block) {
+	if b.IsRun() {
+		return
+	}
+	p := &c.current
+	known, last := &p.scan.values.current, min(b.Last(), p.hi)
+	for id := known.next(max(b.First, p.lo)); id <= last; id = known.next(id + 1) {
+		i := int(id - b.First)
+		r := b.Record(i)
+		if len(r) == 0 {
+			continue
+		}
+		// The cheap comparison comes first, because match may have to parse the payload.
+		if key := keyOf(p.Order, b, i, r); c.search.wants(key) && p.match(id, r) {
+			c.search.add(key)
+		}
+	}
 }
 
 // nextPart begins to read the next wanted part, if there is one.

@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	// windowPages is how many pages a reader asks the system about at a time. That's about one column.
-	windowPages = 128
+	// windowPages is how many pages a reader asks the system about at a time. That covers a few columns. A larger
+	// window would save calls, but has more pages that nobody needs.
+	windowPages = 512
 	// windowTime is how long the reader relies on the response. The system rarely evicts a page that soon.
 	windowTime = time.Millisecond
 )
@@ -33,7 +34,9 @@ type ScatteredReader struct {
 }
 
 // NewScatteredReader returns a reader that the caller must close. Report any error in reading to [Index.NoteFailure].
-func (x *Index) NewScatteredReader(f *File) *ScatteredReader { return &ScatteredReader{index: x, of: f} }
+func (x *Index) NewScatteredReader(f *File) *ScatteredReader {
+	return &ScatteredReader{index: x, of: f}
+}
 
 // ReadAt implements [io.ReaderAt].
 func (r *ScatteredReader) ReadAt(p []byte, offset int64) (n int, err error) {

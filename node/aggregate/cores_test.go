@@ -41,6 +41,8 @@ const testStep = 2 * time.Millisecond
 var (
 	largeTotal = readers{count: 8, steps: 1 << 30}
 	smallCrowd = readers{count: 32, steps: 1}
+	// These outlast their first turn.
+	mediumCrowd = readers{count: 32, steps: smallSteps}
 )
 
 // coresUsed returns how many cores each kind of readers uses on average, and then the index's builder.
@@ -104,7 +106,7 @@ func TestReadsGetTheCoresThatWritesLeave(t *testing.T) {
 		"bulk, one core":             {1, bulkWrites, 0.2},
 		"bulk in a few huge entries": {2, hugeEntries, 0.4},
 	} {
-		for kind, r := range map[string]readers{"large": largeTotal, "small": smallCrowd} {
+		for kind, r := range map[string]readers{"large": largeTotal, "small": smallCrowd, "medium": mediumCrowd} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
@@ -139,6 +141,38 @@ func TestReadsRecoverAfterBulk(t *testing.T) {
 		})
 		require.InEpsilon(t, 2, coresUsed(t, c, false, largeTotal)[0], 0.01)
 	})
+}
+
+func TestABulkLoadThatHasEndedDoesNotSlowTheFirstRead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := coresNextTo(2, noWrites)
+		c.update(func() {})
+		time.Sleep(2 * time.Minute)
+		c.demand.busy = func() time.Duration { return time.Minute }
+		c.update(func() {})
+		require.Equal(t, 2, c.usable())
+	})
+}
+
+func TestWorkWithoutStepsRestsAfterward(t *testing.T) {
+	t.Parallel()
+	for w, want := range map[writes]float64{noWrites: 1, bulkWrites: 0.4} {
+		synctest.Test(t, func(t *testing.T) {
+			c := coresNextTo(2, w)
+			work := func(pieces int) (share float64) {
+				start := time.Now()
+				for range pieces {
+					begun := time.Now()
+					time.Sleep(testStep)
+					require.NoError(t, c.large.restAfter(t.Context(), begun))
+				}
+				return float64(pieces) * float64(testStep) / float64(time.Since(start))
+			}
+			work(1000)
+			require.InEpsilon(t, want, work(1000), 0.05)
+		})
+	}
 }
 
 func TestALoneSmallReadNeverRests(t *testing.T) {
@@ -185,7 +219,10 @@ func TestARestAfterASlowStepIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := coresNextTo(2, bulkWrites)
 		require.NoError(t, c.large.run(t.Context(), func() error {
-			time.Sleep(time.Minute)
+			for range 600 {
+				time.Sleep(100 * time.Millisecond)
+				c.update(func() {}) // as other reads would
+			}
 			return nil
 		}))
 		start := time.Now()

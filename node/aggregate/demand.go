@@ -48,6 +48,10 @@ func (d *demand) measure(now time.Time, elapsed time.Duration) {
 	weight := -math.Expm1(-float64(elapsed) / float64(loadPeriod))
 	d.load += weight * (latest - d.load)
 	d.lastBusy = busy
+	// After a long time without reads, the average could be that of a bulk load that has ended.
+	if elapsed > 2*loadPeriod {
+		d.load = 0
+	}
 }
 
 // leftOf returns how many of the cores are left for reads.

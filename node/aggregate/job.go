@@ -78,9 +78,13 @@ func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) e
 	work(func() {
 		becomeLarge()
 		for ; started < min(workers, j.pacer.cores.usable()); started++ {
-			// Next to workers with columns, one without them would only be the last to finish.
-			if usesColumns && !j.borrowMore(&columns, bytes) {
+			// Each look at a full container collects the garbage, so this one is the last.
+			if usesColumns && !j.share.memory.fits(columns.bytes+bytes) {
 				workers = started
+				return
+			}
+			// Next to workers with columns, one without them would only be the last to finish. So it waits for a later step.
+			if usesColumns && !columns.take(bytes, keptForFirstWorkers) {
 				return
 			}
 			others.Go(func() { work(func() {}) })
@@ -88,11 +92,6 @@ func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) e
 	})
 	others.Wait()
 	return context.Cause(ctx)
-}
-
-// borrowMore takes the memory for the columns of a further worker, and reports whether it could.
-func (j *job) borrowMore(columns *loan, bytes int) bool {
-	return j.share.memory.fits(columns.bytes+bytes) && columns.take(bytes, keptForFirstWorkers)
 }
 
 // work is one worker of the scan.

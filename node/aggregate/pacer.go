@@ -9,8 +9,8 @@ const (
 	// smallSteps is how many steps a read can make before it counts as large. That's enough to list 100 events from as
 	// many full blocks. A limit on its time instead would make every read large just when the machine is busy.
 	smallSteps = 8
-	// longestSmallTurn is when a small read loses its turn. It has too little work for that time, so it's probably
-	// waiting for the disk, and the next read can use the core.
+	// longestSmallTurn is when a small read loses its turn. It's probably waiting for the disk, and the next
+	// read can use the core.
 	longestSmallTurn = 10 * time.Millisecond
 )
 
@@ -23,7 +23,8 @@ type pacer struct {
 	// steps counts up to smallSteps.
 	steps int
 	// expiry ends the small turn. It's nil before begin, and after pause.
-	expiry *time.Timer
+	expiry    *time.Timer
+	expiresAt time.Time
 }
 
 // run is a [store.Pace]. The caller must call pause before it waits for anything else, and in the end.
@@ -39,14 +40,16 @@ func (p *pacer) run(ctx context.Context, step func() error) error {
 	return step()
 }
 
-// begin takes a small turn, unless the read has already done so.
+// begin takes a small turn, unless the read still has one.
 func (p *pacer) begin(ctx context.Context) error {
-	if p.expiry != nil {
+	if p.expiry != nil && time.Now().Before(p.expiresAt) {
 		return context.Cause(ctx)
 	}
+	p.pause()
 	if err := p.cores.small.awaitTurn(ctx); err != nil {
 		return err
 	}
+	p.expiresAt = time.Now().Add(longestSmallTurn)
 	p.expiry = time.AfterFunc(longestSmallTurn, p.cores.small.endTurn)
 	return nil
 }

@@ -57,6 +57,7 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 		{"a customer's page", oncelog.Query{Where: []string{"digit=5"}, Order: oncelog.ByIDDescending, Limit: 50}, 50, true},
 		{"a reader that is up to date", oncelog.Query{After: testEvents - 1000, Where: []string{"n=7"}}, 0, false},
 		{"a rare match", oncelog.Query{Where: []string{"n=7"}}, 1, true},
+		{"a rare match for a reader that continues", oncelog.Query{After: 1, Where: []string{"n=7"}}, 1, true},
 		{"a query that can't report its progress", oncelog.Query{Source: "other"}, 0, false},
 		{"a rare match by time", oncelog.Query{Where: []string{"n=7"}, Order: oncelog.ByTimeDescending}, 1, true},
 	} {
@@ -129,9 +130,14 @@ func TestASmallReadNeverWaitsBehindALargeOne(t *testing.T) {
 	totals, _ := totalsOf(t, r, oncelog.Aggregation{Query: oncelog.Query{Where: []string{"n=7"}}, By: []string{"digit"}})
 	require.EqualValues(t, 1, totals.Count)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	require.ErrorIs(t, r.Run(ctx, rowPerEvent, ignore), context.DeadlineExceeded, "a large total needs the other queue")
+	// On a virtual clock, time only runs out if the total waits.
+	synctest.Test(t, func(t *testing.T) {
+		r.cores = newCores(3, func() uint64 { return 0 })
+		blockTurns(t, &r.cores.large)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, r.Run(ctx, rowPerEvent, ignore), context.DeadlineExceeded)
+	})
 }
 
 func TestNoTurnIsHeldWhileAClientReads(t *testing.T) {

@@ -1,9 +1,20 @@
 package eval
 
+// FormsOfSum returns what the result has memory for in its first function.
+func (r *Result) FormsOfSum() (forms []string) {
+	if len(r.table.tallies[0].pages) > 0 {
+		forms = append(forms, "tallies")
+	}
+	if cap(r.table.subtotals[0].multiples) > 0 {
+		forms = append(forms, "multiples")
+	}
+	return forms
+}
+
 // Shortcuts reports which ways to handle many groups the fold is using.
 func (f *Fold) Shortcuts() map[string]bool {
 	return map[string]bool{
-		"grid": f.grid.rows != nil, "no grid": f.grid.isTooLarge, "subtotals": f.subtotalBytes() > 0, "list": f.table.rows.isList,
+		"grid": f.grid.rows != nil, "no grid": f.grid.isTooLarge, "subtotals": f.table.subtotalBytes() > 0, "list": f.table.rows.isList,
 	}
 }
 

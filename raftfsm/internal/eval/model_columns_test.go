@@ -17,6 +17,11 @@ import (
 // addAsColumns adds consecutive events to a fold as one range, and calls afterBatch after each batch.
 func addAsColumns(t *testing.T, result *eval.Result, fold *eval.Fold, records []oncelog.Record, afterBatch func()) {
 	t.Helper()
+	addInBatches(t, result, fold, records, 1000, afterBatch)
+}
+
+func addInBatches(t *testing.T, result *eval.Result, fold *eval.Fold, records []oncelog.Record, events int, afterBatch func()) {
+	t.Helper()
 	fields, _ := result.Fields()
 	fields = append([]eval.Field{{Origin: eval.InTopic}}, fields...)
 	builder, values := column.NewBuilder(len(fields), len(records)), eval.NewReader(fields...)
@@ -41,7 +46,7 @@ func addAsColumns(t *testing.T, result *eval.Result, fold *eval.Fold, records []
 		batch.Fields = append(batch.Fields, reader)
 	}
 	fold.BeginRange()
-	for offsets := range slices.Chunk(column.AppendOffsets(nil, 0, uint32(len(records))), 1000) {
+	for offsets := range slices.Chunk(column.AppendOffsets(nil, 0, uint32(len(records))), events) {
 		batch.Offsets = offsets
 		require.NoError(t, fold.AddBatch(&batch))
 		afterBatch()

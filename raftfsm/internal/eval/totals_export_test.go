@@ -20,3 +20,8 @@ func (f *Fold) Shortcuts() map[string]bool {
 
 // EndListsAfter makes a fold that lists its events try again sooner.
 func (f *Fold) EndListsAfter(merges int) { f.lists = min(f.lists, merges) }
+
+const CounterCells = counterCells
+
+// Counter returns the cells of the fold's first counter.
+func (f *Fold) Counter() []uint32 { return f.table.histograms[0].counter.cells }

@@ -25,3 +25,9 @@ const CounterCells = counterCells
 
 // Counter returns the cells of the fold's first counter.
 func (f *Fold) Counter() []uint32 { return f.table.histograms[0].counter.cells }
+
+// Len returns the number of rows.
+func (r *Result) Len() int { return r.table.rows.len }
+
+// ShortKeyBytes returns the memory of the result's table of short keys.
+func (r *Result) ShortKeyBytes() int { return r.short.bytes() }

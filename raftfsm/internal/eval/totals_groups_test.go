@@ -95,6 +95,13 @@ func TestAPreparedFoldSurvivesOtherMerges(t *testing.T) {
 	t.Parallel()
 	records := manyGroups(60_000)
 	a := oncelog.Aggregation{By: []string{"user"}, Functions: []oncelog.Function{oncelog.Sum.Of("refund")}}
+	requirePreparedFoldsSurvive(t, a, records)
+	a.Top = 1000 // so that the result has a table of short keys
+	requirePreparedFoldsSurvive(t, a, records)
+}
+
+func requirePreparedFoldsSurvive(t *testing.T, a oncelog.Aggregation, records []oncelog.Record) {
+	t.Helper()
 	result := must(eval.NewResult(a))
 	var merging sync.Mutex
 	// In each round, one fold is prepared first and merged last.

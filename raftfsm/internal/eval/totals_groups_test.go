@@ -27,13 +27,15 @@ func manyGroups(events int) []oncelog.Record {
 		if random.IntN(20) == 0 {
 			usd = odd[random.IntN(len(odd))]
 		}
+		user := fmt.Sprintf(`"u%d"`, random.IntN(60_000))
 		if i%1000 == 0 {
 			customer = "null"
+			user = odd[random.IntN(len(odd))]
 		}
 		records[i] = oncelog.Record{ID: uint64(i + 1), Event: oncelog.Event{
 			Topic: "usage", Timestamp: time.Unix(int64(2*i+random.IntN(20_000)), 0),
-			Payload: fmt.Appendf(nil, `{"customer":%s,"model":"m%d","user":"u%d","usd":%s,"refund":-%d}`,
-				customer, random.IntN(14+i/20_000), random.IntN(60_000), usd, random.IntN(100)),
+			Payload: fmt.Appendf(nil, `{"customer":%s,"model":"m%d","user":%s,"usd":%s,"refund":-%d}`,
+				customer, random.IntN(14+i/20_000), user, usd, random.IntN(100)),
 		}}
 	}
 	return records

@@ -13,8 +13,9 @@ const (
 	// a tenth of a second.
 	loadPeriod = 500 * time.Millisecond
 	// coresPerLoad converts the load into cores. Applying is a small part of a write, next to HTTP, Raft and
-	// compactions. The factor fits single events, for which that part is the smallest.
-	coresPerLoad = 16
+	// compactions. The factor fits a flood of single events, for which that part is the smallest. With half of it, a total
+	// on two cores would cost such a flood half of its speed.
+	coresPerLoad = 32
 	// leastShare is the share of the cores that reads keep, however much the writes need.
 	leastShare = 0.2
 )

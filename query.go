@@ -214,6 +214,8 @@ const (
 	// WarnNarrowed means that a request has changed a consumer so that it may skip events that it used to get. They
 	// all come after the position in Value.
 	WarnNarrowed WarningCode = "narrowed"
+	// WarnMissingKey means that a consumer's events lack its key, so they all share one lane.
+	WarnMissingKey WarningCode = "missing_key"
 	// WarnRefundDiffers means that a stored refund takes other amounts from a meter than its original has added, takes
 	// them from another row, has another timestamp on a balance, or may not belong to that original at all.
 	WarnRefundDiffers WarningCode = "refund_differs"

@@ -69,6 +69,9 @@ func (s *Server) consumers(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) consumer(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Consumer, error) {
 		c, err := s.cfg.Consumers.Consumer(ctx, r.PathValue("name"))
+		if err == nil {
+			wire.SetWarnings(w.Header(), s.reviewKey(ctx, &c))
+		}
 		return &c, err
 	}, wire.AppendConsumer)
 }
@@ -131,7 +134,7 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 		selected := oncelog.Query{Allowed: c.Topics, Source: c.Source, Where: c.Where}
 		warnings = append(warnings, s.review(r.Context(), oncelog.Aggregation{Query: selected})...)
 	}
-	wire.SetWarnings(w.Header(), warnings)
+	wire.SetWarnings(w.Header(), append(warnings, s.reviewKey(r.Context(), &c)...))
 	return answer(s, w, status, &c, wire.AppendConsumer)
 }
 

@@ -37,8 +37,9 @@ type Delivery = oncelog.Delivery
 // exists, the call changes its settings and keeps its position. The key and the number of lanes
 // can't change: the error is then an [oncelog.ErrFixed].
 //
-// If the consumer may now skip events that it used to get, the call logs a warning like a worker,
-// or passes it to [OnWarning]. To create and change nothing, use [Client.AwaitConsumer].
+// If the consumer may now skip events that it used to get, or if its events lack its key, the call
+// logs a warning like a worker, or passes it to [OnWarning]. To create and change nothing, use
+// [Client.AwaitConsumer].
 func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (*Consumer, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 		return nil, err
 	}
 	r := request{method: http.MethodPut, body: body, reviewed: true}
-	state, err := askConsumer(c.loggingNarrowing(ctx), c, name, r, wire.DecodeConsumer)
+	state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.DecodeConsumer)
 	if err != nil {
 		return nil, err
 	}
@@ -60,10 +61,10 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 // is nil, it logs the wait like a worker.
 func (c *Client) AwaitConsumer(ctx context.Context, name string, warn func(error)) (*Consumer, error) {
 	w := &worker{Consumer: &Consumer{Consumer: oncelog.Consumer{Name: name}, Warn: warn, client: c}}
-	r := request{method: http.MethodGet, endless: true, lasting: true, warn: w.warnOfRetries}
+	r := request{method: http.MethodGet, endless: true, lasting: true, reviewed: true, warn: w.warnOfRetries}
 	var misses loglimit.Limiter
 	for {
-		state, err := askConsumer(ctx, c, name, r, wire.DecodeConsumer)
+		state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.DecodeConsumer)
 		if err == nil {
 			return &Consumer{Consumer: state, Warn: warn, client: c}, nil
 		}
@@ -87,7 +88,7 @@ func (c *Client) Consumers(ctx context.Context) ([]oncelog.Consumer, error) {
 // ConsumerState returns the current state of a consumer. If the consumer doesn't exist, the error
 // is an [oncelog.ErrNotFound].
 func (c *Client) ConsumerState(ctx context.Context, name string) (oncelog.Consumer, error) {
-	return askConsumer(ctx, c, name, request{method: http.MethodGet}, wire.DecodeConsumer)
+	return askConsumer(ctx, c, name, request{method: http.MethodGet, reviewed: true}, wire.DecodeConsumer)
 }
 
 // SeekConsumer makes a consumer continue after the event with the given id, and ends all claims.

@@ -14,8 +14,8 @@ type warningKey struct{}
 
 // OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
 // warning about their query. They call it before they yield the first event, in the goroutine that
-// iterates. [Client.Consumer] does the same for a consumer's settings. The warnings of
-// [Client.Aggregate] are in its result.
+// iterates. [Client.Consumer], [Client.AwaitConsumer] and [Client.ConsumerState] do the same for a
+// consumer's settings. The warnings of [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
 }
@@ -36,14 +36,20 @@ func reportWarnings(ctx context.Context, h http.Header) {
 	}
 }
 
-// loggingNarrowing returns a context that logs an [oncelog.WarnNarrowed], unless the caller takes the warnings.
-func (c *Client) loggingNarrowing(ctx context.Context) context.Context {
+// consumerWarnings has the log message for each warning that a worker's owner must see.
+var consumerWarnings = map[oncelog.WarningCode]string{
+	oncelog.WarnNarrowed:   "a consumer gets fewer events",
+	oncelog.WarnMissingKey: "a consumer's events lack its key",
+}
+
+// loggingWarnings returns a context that logs the warnings about a consumer, unless the caller takes them.
+func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 	if ctx.Value(warningKey{}) != nil {
 		return ctx
 	}
 	return OnWarning(ctx, func(w oncelog.Warning) {
-		if w.Code == oncelog.WarnNarrowed {
-			cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "a consumer gets fewer events", "detail", w.Detail)
+		if message := consumerWarnings[w.Code]; message != "" {
+			cmp.Or(c.logger, slog.Default()).WarnContext(ctx, message, "detail", w.Detail)
 		}
 	})
 }

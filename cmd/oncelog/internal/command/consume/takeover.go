@@ -39,15 +39,20 @@ func (o *consumeOptions) join(
 			return nil, err
 		}
 	}
+	return log.Consumer(printingWarnings(ctx, c), name, o.settings)
+}
+
+// printingWarnings returns a context that prints the warnings about a consumer.
+func printingWarnings(ctx context.Context, c *console.Console) context.Context {
 	w := &cli.Warner{Console: c}
-	return log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) }), name, o.settings)
+	return client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) })
 }
 
 // await is join for a worker that creates and changes nothing.
 func (o *consumeOptions) await(
 	ctx context.Context, c *console.Console, log *client.Client, name string, onlyShows bool,
 ) (*client.Consumer, error) {
-	consumer, err := log.AwaitConsumer(ctx, name, func(err error) { c.Say("%v", err) })
+	consumer, err := log.AwaitConsumer(printingWarnings(ctx, c), name, func(err error) { c.Say("%v", err) })
 	if err != nil || !onlyShows || o.yes {
 		return consumer, err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -153,9 +154,10 @@ type FailingEvent struct {
 	Waiting uint64
 }
 
-// ConsumerClaim describes which events one worker is processing.
+// ConsumerClaim describes events that a worker is processing.
 type ConsumerClaim struct {
-	Claim  uint64
+	Claim uint64
+	// Member is the name that the claim was made under. [WorkerOf] returns its worker.
 	Member string
 	Lanes  []int
 	// Through is the position of the last event of the claim.
@@ -164,9 +166,30 @@ type ConsumerClaim struct {
 	Left time.Duration
 }
 
+// memberSuffix is reserved for [MemberOf]. It's long so that no other name has it by accident.
+const memberSuffix = "/oncelog-claim-"
+
+// MemberOf returns the name for the nth of the claims that a worker has at the same time, because a
+// name can only have one claim. The first claim uses the worker's own name.
+func MemberOf(worker string, n int) string {
+	if n <= 1 {
+		return worker
+	}
+	return worker + memberSuffix + strconv.Itoa(n)
+}
+
+// WorkerOf returns the worker that [MemberOf] has derived a name from. It returns other names unchanged.
+func WorkerOf(member string) string {
+	rest := strings.TrimRight(member, "0123456789")
+	if worker, isDerived := strings.CutSuffix(rest, memberSuffix); isDerived && rest != member {
+		return worker
+	}
+	return member
+}
+
 // ClaimRequest asks for events for one worker.
 type ClaimRequest struct {
-	// Member identifies the worker. A claim ends the worker's previous one.
+	// Member identifies the worker. A claim ends the previous one with this name: see [MemberOf].
 	Member string
 	// Limit is the maximum number of events. The default is [DefaultClaimEvents].
 	Limit int
@@ -184,12 +207,17 @@ type ClaimRequest struct {
 // ends.
 type Claimed struct {
 	// Claim is the number of the claim. Later claims have higher numbers, so you can use it as a
-	// fencing token. It's 0 if there are no events.
+	// fencing token within a lane. It's 0 if there are no events.
 	Claim uint64
 	Lease time.Duration
 	// Through is the position of the last event.
 	Through uint64
 	Events  []Delivery
+	// Alone is true if the worker must not process the claim's only event next to other claims,
+	// because a crash would use up one of the event's limited attempts. If Claim is 0, such an event
+	// is waiting for the worker's other claims to end. Alone is nil for a claim of several events,
+	// and if the node's version doesn't report it.
+	Alone *bool
 	// Blocked and Selection are described at [Consumer].
 	Blocked   string
 	Selection string
@@ -209,6 +237,10 @@ type Delivery struct {
 	Lane int
 	// Attempt is 1 the first time, and increases each time the event fails.
 	Attempt int
+	// Redelivered means that the event may already have had its effect, because an earlier attempt
+	// failed, or because a worker lost a claim with this event. It can be true for an event that
+	// never started. Moving a consumer back doesn't set it.
+	Redelivered bool
 	// Claim, Log and Last are described at [Claimed].
 	Claim uint64
 	Log   string
@@ -227,6 +259,11 @@ type Ack struct {
 	Failed []Failure
 	// Release gives back the remaining events. That doesn't count as an attempt.
 	Release bool
+	// Keep, unless it's empty, gives back all lanes except these. That changes the claim's number,
+	// see [Acked]. Keep requires the claim's Member, so that a retry can find the new number. Neither
+	// field is allowed in a [ClaimRequest].
+	Keep   []int
+	Member string
 }
 
 // Failure describes an event that has failed.
@@ -289,6 +326,7 @@ func NotTried(err error, pause time.Duration) error {
 
 // Acked is the response to an [Ack].
 type Acked struct {
+	// Claim is the number to use from now on. It only changes if [Ack.Keep] has given lanes back.
 	Claim uint64
 	// Left is how many events of the claim aren't settled yet. If it's 0, the claim has ended.
 	Left  int
@@ -365,6 +403,8 @@ func (r *ClaimRequest) Validate() error {
 	f.check(r.Wait >= 0 && r.Wait <= MaxClaimWait, "/wait", "must be 0 to %d", int(MaxClaimWait.Seconds()))
 	if r.Ack != nil {
 		r.Ack.check(&f, "/ack")
+		f.check(len(r.Ack.Keep) == 0, "/ack/keep", "must be left out, because a new claim ends the previous one")
+		f.check(r.Ack.Member == "", "/ack/member", "must be left out")
 	}
 	return f.err("claim")
 }
@@ -373,6 +413,13 @@ func (r *ClaimRequest) Validate() error {
 func (a *Ack) Validate() error {
 	var f faults
 	a.check(&f, "")
+	f.check(len(a.Keep) <= MaxLanes, "/keep", "must have at most %d lanes", MaxLanes)
+	for i, lane := range a.Keep[:min(len(a.Keep), MaxLanes)] {
+		f.check(lane >= 0, fmt.Sprintf("/keep/%d", i), "must be the number of a lane")
+	}
+	f.check(len(a.Keep) == 0 || !a.Release, "/keep", "can't be combined with release")
+	f.check(len(a.Keep) == 0 || a.Member != "", "/member", "is required with keep")
+	f.check(len(a.Member) <= MaxMemberBytes, "/member", "must have 1 to %d bytes", MaxMemberBytes)
 	return f.err("acknowledgment")
 }
 

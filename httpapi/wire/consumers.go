@@ -112,7 +112,22 @@ type ackDocument struct {
 	Events  []uint64          `json:"events,omitempty"`
 	Failed  []failureDocument `json:"failed,omitempty"`
 	Release bool              `json:"release,omitzero"`
+	Keep    []laneNumber      `json:"keep,omitempty"`
+	Member  string            `json:"member,omitzero"`
 	strict
+}
+
+// laneNumber is a lane in a request. Unlike the numbers in other arrays, it can be 0.
+type laneNumber int
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (l *laneNumber) UnmarshalJSON(text []byte) error {
+	n, err := strconv.ParseUint(string(text), 10, 31)
+	if err != nil {
+		return errors.New("must be the number of a lane")
+	}
+	*l = laneNumber(n)
+	return nil
 }
 
 type failureDocument struct {
@@ -243,7 +258,10 @@ func AppendAck(dst []byte, a *oncelog.Ack) ([]byte, error) {
 }
 
 func newAckDocument(a *oncelog.Ack) *ackDocument {
-	doc := &ackDocument{Claim: a.Claim, Through: a.Through, Events: a.Events, Release: a.Release}
+	doc := &ackDocument{Claim: a.Claim, Through: a.Through, Events: a.Events, Release: a.Release, Member: a.Member}
+	for _, lane := range a.Keep {
+		doc.Keep = append(doc.Keep, laneNumber(lane))
+	}
 	for _, f := range a.Failed {
 		doc.Failed = append(doc.Failed, failureDocument{failureFields: failureFields(f)})
 	}
@@ -273,6 +291,10 @@ func AppendClaimed(dst []byte, c *oncelog.Claimed) []byte {
 		dst = append(dst, `,"through":`...)
 		dst = strconv.AppendUint(dst, c.Through, 10)
 	}
+	if c.Alone != nil {
+		dst = append(dst, `,"alone":`...)
+		dst = strconv.AppendBool(dst, *c.Alone)
+	}
 	if c.Blocked != "" {
 		dst = append(dst, `,"blocked":`...)
 		dst = appendString(dst, c.Blocked)
@@ -288,6 +310,9 @@ func AppendClaimed(dst []byte, c *oncelog.Claimed) []byte {
 		dst = strconv.AppendInt(dst, int64(e.Lane), 10)
 		dst = append(dst, `,"attempt":`...)
 		dst = strconv.AppendInt(dst, int64(e.Attempt), 10)
+		if e.Redelivered {
+			dst = append(dst, `,"redelivered":true`...)
+		}
 		dst = append(dst, '}')
 	}
 	dst = append(dst, ']')
@@ -338,6 +363,9 @@ func (d *Decoder) Claimed(text []byte) (c oncelog.Claimed, err error) {
 				c.Lease = time.Duration(n) * time.Second
 			case "through":
 				c.Through, err = s.uint()
+			case "alone":
+				c.Alone = new(s.peek() == 't')
+				err = s.skip()
 			case "blocked":
 				c.Blocked, err = d.stringValue()
 			case "selection":
@@ -379,6 +407,9 @@ func (d *Decoder) delivery(e *oncelog.Delivery) error {
 		case "attempt":
 			n, err = d.scan.uint()
 			e.Attempt = int(n)
+		case "redelivered":
+			e.Redelivered = d.scan.peek() == 't'
+			err = d.scan.skip()
 		default:
 			err = d.recordMember(&e.Record, name)
 		}
@@ -457,7 +488,10 @@ func (d *Decoder) Ack(text []byte) (a oncelog.Ack, err error) {
 }
 
 func (doc *ackDocument) ack() *oncelog.Ack {
-	a := &oncelog.Ack{Claim: doc.Claim, Through: doc.Through, Events: doc.Events, Release: doc.Release}
+	a := &oncelog.Ack{Claim: doc.Claim, Through: doc.Through, Events: doc.Events, Release: doc.Release, Member: doc.Member}
+	for _, lane := range doc.Keep {
+		a.Keep = append(a.Keep, int(lane))
+	}
 	for _, f := range doc.Failed {
 		a.Failed = append(a.Failed, oncelog.Failure(f.failureFields))
 	}

@@ -21,6 +21,14 @@ func (k *Keeper) Ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 	if err := a.Validate(); err != nil {
 		return oncelog.Acked{}, err
 	}
+	if len(a.Keep) > 0 {
+		return k.keep(ctx, name, a)
+	}
+	return k.ack(ctx, name, a)
+}
+
+// ack does the work of [Keeper.Ack], but ignores a.Keep.
+func (k *Keeper) ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
 	for {
 		stop := k.renewDuring(ctx, name, &a)
 		var p progress

@@ -24,9 +24,6 @@ const (
 	// that are furthest behind. Otherwise, a free lane might be ignored while all workers
 	// are busy.
 	freshEvery = 16
-	// maxAnswerAge is the maximum age of another node's status for its waiting workers to count.
-	// The nodes ask each other once a second. If a node is down, its workers switch to other nodes.
-	maxAnswerAge = 5 * time.Second
 	// advanceInterval is how often a waiting worker moves its consumer past events that it doesn't
 	// select. Each move costs an entry, but retention may remove the events soon, see mustAdvance.
 	advanceInterval = 200 * time.Millisecond
@@ -86,7 +83,8 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 			advanceAt = time.Now().Add(advanceInterval)
 		}
 		got, err = k.attempt(ctx, d, got.unsent, advance)
-		if err != nil || got.Claim > 0 {
+		// A worker that must first end its other claims would hold up the line.
+		if err != nil || got.Claim > 0 || got.Alone != nil {
 			return got.Claimed, err
 		}
 		if more, err := k.wait(waiting, name, l, got.seen, advanceAt); !more {
@@ -148,6 +146,14 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, advanc
 			got.Blocked = blockedByDead
 		}
 		take, worth := o.take()
+		got.Alone = nil
+		if mustRunAlone(before, take.Alone, take.Redeliveries) && k.hasOtherClaim(before, d.member) {
+			// If the worker got the event and then crashed, that would count against the event, even
+			// if it hadn't started.
+			got.Alone = new(true)
+			take, worth = consumer.Take{Name: d.name, Member: d.member, Selection: take.Selection}, false
+			o.events, o.unread = nil, false
+		}
 		// A worker that asks again is done with its earlier claim, and only an entry can end that.
 		endsClaim := len(o.ack) > 0 || claimOf(before, d.member) > 0
 		if !worth && !o.unread && !endsClaim && !k.mustAdvance(ctx, before, &take, advance) {
@@ -230,6 +236,9 @@ func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, 
 	}
 	o, err := k.choose(ctx, d, before, after, state.LastClaim%redeliverEvery == 0)
 	o.ack, o.seen.consumer = operations, before
+	if ack == nil {
+		o.abandoned = before.Claim(claimOf(before, d.member))
+	}
 	return o, err
 }
 
@@ -297,6 +306,8 @@ type offer struct {
 	// ack contains the operation for the worker's ack, if there is one. It precedes the claim.
 	ack  []raftfsm.Operation
 	seen observation
+	// abandoned is the worker's last claim if the request ends it without an ack, or nil.
+	abandoned *consumer.Claim
 	// removed is how many events retention had removed before the log was read. It is only used
 	// for lanes.
 	removed uint64
@@ -308,6 +319,12 @@ type offer struct {
 // hasErased reports whether one of the offer's events is erased.
 func (o *offer) hasErased(erased store.ErasedSet) bool {
 	return slices.ContainsFunc(o.events, func(e oncelog.Delivery) bool { return erased.Has(e.ID) })
+}
+
+// wasAbandoned reports whether an event was part of the abandoned claim. The state machine doesn't
+// make such events suspect.
+func (o *offer) wasAbandoned(e *oncelog.Delivery) bool {
+	return o.abandoned != nil && e.ID <= o.abandoned.Through && o.seen.consumer.Lanes[e.Lane].Claim == o.abandoned.Number
 }
 
 // take returns what the offer requests, and whether that justifies an entry in the log.
@@ -403,12 +420,23 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 			begun[e.Lane] = true
 			e.Attempt = int(lane.Fails) + 1
 		}
+		// After a restore, the log has forgotten which of its predecessor's events were claimed.
+		e.Redelivered = o.redeliveries != nil || e.ID <= c.Lanes[e.Lane].Suspect || e.ID <= got.Last || o.wasAbandoned(&e)
 		e.Claim = number
 		e.Log = got.Log
 		e.Last = got.Last
 		got.Events = append(got.Events, e)
 	}
+	if len(got.Events) == 1 {
+		got.Alone = new(mustRunAlone(c, claim.Alone, claim.Redeliveries))
+	}
 	return got, nil
+}
+
+// mustRunAlone reports whether a crash during a claim would use up one of an event's limited
+// attempts. The arguments are those of the claim.
+func mustRunAlone(c *consumer.Consumer, alone bool, redeliveries []consumer.Redelivery) bool {
+	return c.Settings.MaxAttempts != oncelog.NoLimit && (alone || len(redeliveries) == 1)
 }
 
 // checkKept returns an [oncelog.TrimmedError] if retention has removed an event that a consumer
@@ -427,45 +455,3 @@ func (k *Keeper) checkKept(ctx context.Context, c *consumer.Consumer, first uint
 func selectionText(s *oncelog.ConsumerSettings) string {
 	return strconv.FormatUint(consumer.SelectionOf(s), 16)
 }
-
-// share returns how many lanes a worker can have, and the most that any worker can have. The lanes
-// are divided among the workers that have a claim or are waiting, on any node. Waiting workers only
-// share the lanes that are free. For example, with 16 lanes and 12 workers, each worker has one or
-// two lanes, and none is idle.
-func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
-	waiting := 1
-	claims := 0
-	left := len(c.Lanes)
-	now := k.now()
-	held := make(map[uint64]bool)
-	for _, claim := range c.Claims {
-		// A claim of dead letters has no lanes, and the lanes of an expired claim are free.
-		if claim.Member != member && now < claim.Until && !claim.Dead {
-			held[claim.Number] = true
-			claims++
-		}
-	}
-	for _, lane := range c.Lanes {
-		if held[lane.Claim] {
-			left--
-		}
-	}
-	for id, a := range k.cluster().Answers() {
-		// This node's own status may be a second old, so its line is counted below.
-		if id != k.Self && time.Since(a.At) < maxAnswerAge {
-			waiting += a.Waiting[c.Name]
-		}
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if l := k.lines[c.Name]; l != nil {
-		waiting += len(l.members)
-		if l.members[member] > 0 {
-			waiting-- // this worker was counted from the start
-		}
-	}
-	most = divideUp(len(c.Lanes), waiting+claims)
-	return min(most, divideUp(left, waiting)), most
-}
-
-func divideUp(n, by int) int { return (n + by - 1) / by }

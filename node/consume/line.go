@@ -33,6 +33,22 @@ type line struct {
 	members map[string]int
 }
 
+// workersExcept returns the workers in line, except those that hold lanes. l may be nil. The caller
+// must hold the keeper's mu.
+func (l *line) workersExcept(holders map[string]int) map[string]bool {
+	workers := make(map[string]bool)
+	if l == nil {
+		return workers
+	}
+	for member := range l.members {
+		worker := oncelog.WorkerOf(member)
+		if _, holds := holders[worker]; !holds {
+			workers[worker] = true
+		}
+	}
+	return workers
+}
+
 func (k *Keeper) join(name, member string) *line {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -60,13 +76,17 @@ func (k *Keeper) leave(name, member string, l *line) {
 	}
 }
 
-// Waiting returns the number of workers waiting at this node, by the consumer's name.
+// Waiting returns the number of workers waiting at this node, by the consumer's name. It leaves out
+// workers that also have a claim, because every node already knows about them.
 func (k *Keeper) Waiting() map[string]int {
+	state, now := k.FSM.Consumers(), k.now()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	waiting := make(map[string]int, len(k.lines))
 	for name, l := range k.lines {
-		waiting[name] = len(l.members)
+		if c := state.Find(name); c != nil {
+			waiting[name] = len(l.workersExcept(holdersOf(c, "", now)))
+		}
 	}
 	return waiting
 }

@@ -1,0 +1,97 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
+)
+
+// keep applies an ack, and gives back the lanes that aren't in a.Keep. The state machine can't shrink
+// a claim, so one entry ends the claim and grants a smaller one. No other worker can get the kept
+// lanes in between.
+func (k *Keeper) keep(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
+	for {
+		state, c, err := k.find(ctx, name, true)
+		if err != nil {
+			return oncelog.Acked{}, err
+		}
+		// The last round has replaced the claim, or an earlier request whose response was lost.
+		if number := replacementOf(c, &a); number > 0 {
+			return k.ack(ctx, name, oncelog.Ack{Claim: number})
+		}
+		operations, err := k.planReplacement(ctx, state, c, &a)
+		if err != nil {
+			return oncelog.Acked{}, err
+		}
+		if operations == nil {
+			return k.ack(ctx, name, a)
+		}
+		_, err = k.propose(ctx, name, operations...)
+		// The claim also looks lost if another attempt of this request was faster.
+		if err != nil && !errors.Is(err, consumer.ErrChanged) && !errors.Is(err, oncelog.ErrClaimLost) {
+			return oncelog.Acked{}, err
+		}
+	}
+}
+
+// replacementOf returns the number of the claim that has replaced the claim of an ack, or 0.
+func replacementOf(c *consumer.Consumer, a *oncelog.Ack) uint64 {
+	number := claimOf(c, a.Member)
+	if number <= a.Claim || c.Claim(a.Claim) != nil || len(c.Claim(number).Redeliveries) > 0 {
+		return 0
+	}
+	for i, lane := range c.Lanes {
+		if lane.Claim == number && !slices.Contains(a.Keep, i) {
+			return 0 // A request for events has made this claim, and the worker doesn't know its events.
+		}
+	}
+	return number
+}
+
+// planReplacement returns the operations that apply an ack and replace its claim. It returns nil if
+// the claim can't be replaced, or would stay the same.
+func (k *Keeper) planReplacement(
+	ctx context.Context, state consumer.State, c *consumer.Consumer, a *oncelog.Ack,
+) ([]raftfsm.Operation, error) {
+	defer k.renewDuring(ctx, c.Name, a)()
+	p, err := k.progress(ctx, c, a, "")
+	if err != nil || p.ack == nil {
+		return nil, err
+	}
+	if c.Claim(a.Claim).Member != a.Member {
+		fault := oncelog.FieldError{Pointer: "/member", Detail: "must be the name that the claim was made under"}
+		return nil, &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "acknowledgment"}
+	}
+	change := state.Advance(k.now()).Change(0)
+	if _, err := change.Ack(p.ack); err != nil {
+		return nil, err
+	}
+	after := change.Find(c.Name)
+	claim := after.Claim(a.Claim)
+	// The state machine would end the claim without granting another one.
+	if claim == nil || after.IsBlocked() || claim.Selection != consumer.SelectionOf(&after.Settings) {
+		return nil, nil
+	}
+	take := consumer.Take{Name: c.Name, Member: a.Member, Selection: claim.Selection, Through: claim.Through}
+	// Take would silently leave out a lane that has moved. With these empty steps, the entry fails instead.
+	guard := consumer.Ack{Name: c.Name, Claim: a.Claim}
+	givesBack := false
+	for i, lane := range after.Lanes {
+		switch {
+		case lane.Claim != a.Claim:
+		case slices.Contains(a.Keep, i):
+			guard.Steps = append(guard.Steps, consumer.Step{Lane: uint8(i), Seen: lane.Done})
+			take.Lanes = append(take.Lanes, consumer.SeenLane{Lane: uint8(i), Done: lane.Done})
+		default:
+			givesBack = true
+		}
+	}
+	if !givesBack || len(take.Lanes) == 0 {
+		return nil, nil
+	}
+	return []raftfsm.Operation{raftfsm.NewAckClaim(*p.ack), raftfsm.NewAckClaim(guard), raftfsm.NewTakeLanes(take)}, nil
+}

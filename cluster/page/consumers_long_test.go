@@ -4,7 +4,9 @@ package page
 
 import (
 	"errors"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,5 +83,17 @@ func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
 		break
 	}
 	require.Zero(t, state().Dead)
+
+	for _, member := range []string{"host", oncelog.MemberOf("host", 2)} {
+		body := strings.NewReader(`{"limit":1,"member":"` + member + `"}`)
+		claim, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL()+"/consumers/archive/claim", body)
+		require.NoError(t, err)
+		claim.Header.Set("Content-Type", "application/json")
+		response, err := http.DefaultClient.Do(claim)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+	}
+	page.ClickOn(`#consumer-list a[href$="archive"]`)
+	page.Await(browsertest.Rows(".workers tbody tr"), `host\|\d+, \d+\|\d\|in \d+ s`)
 	require.Empty(t, page.Messages())
 }

@@ -5,14 +5,11 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Claim is a batch of events that no other worker has. The client renews it until it ends.
@@ -24,7 +21,10 @@ type Claim struct {
 	Events []Delivery
 
 	consumer *Consumer
+	member   string
 	through  uint64
+	// isAlone is set if the claim must not run next to others, see [oncelog.Claimed.Alone].
+	isAlone bool
 	// earlier has the events that are done in earlier batches of the same claim. hasMore is set if
 	// later batches follow.
 	earlier []uint64
@@ -34,10 +34,11 @@ type Claim struct {
 	ctx     context.Context
 	end     context.CancelCauseFunc
 	renewer sync.WaitGroup
-	// renewed gets a value after each renewal, successful or rejected, unless it has one.
-	renewed chan struct{}
+	// urged asks the renewer for a renewal before its time. renewed gets a value after each renewal,
+	// unless it has one. It's the worker's channel, and may be nil.
+	urged, renewed chan struct{}
 
-	// mu guards the fields below, which the renewer uses too.
+	// mu guards the fields below, which the renewer uses too. In [Consumer.Run], it also guards Number.
 	mu sync.Mutex
 	// held is when the client sent the last request whose response shows that this worker has the
 	// claim. Other workers can't get the events until lease has passed since then.
@@ -46,6 +47,8 @@ type Claim struct {
 	// rejected is set if the cluster rejected the last renewal for a reason that stays, such as a
 	// revoked token.
 	rejected bool
+	// isOver is set once the claim is lost, or needs no more requests.
+	isOver bool
 	// done has the events that are known to be done. failed has the errors of events that failed or
 	// weren't tried.
 	done   map[uint64]bool
@@ -53,6 +56,14 @@ type Claim struct {
 	// othersDone is set if the events that are in neither map are done too. Otherwise they are
 	// given back.
 	othersDone bool
+	// unreported has the failures for the next renewal. closed has the lanes in which no more events
+	// will be done, because an event has failed or the lane was given back.
+	unreported []oncelog.Failure
+	closed     map[int]bool
+	// shrinking is the request to give lanes back, until its outcome is known. cannotShrink is set if
+	// the cluster has left the claim as it was.
+	shrinking    *oncelog.Ack
+	cannotShrink bool
 }
 
 // Claims yields batches of up to limit events, for example to write each batch in one transaction.
@@ -189,82 +200,4 @@ func failureOf(id uint64, err error) oncelog.Failure {
 		f.Retry = valid.Retry
 	}
 	return f
-}
-
-// renew renews the lease until the claim ends. Each renewal reports which events are done, so that
-// few are redelivered if this process dies.
-func (c *Claim) renew() {
-	for sent, lease := c.held, c.lease; ; {
-		sleep.For(c.ctx, lease/3-time.Since(sent))
-		if c.ctx.Err() != nil {
-			return
-		}
-		sent = time.Now()
-		ctx, cancel := context.WithTimeout(c.ctx, lease/3)
-		acked, err := c.consumer.client.ack(ctx, c.consumer.Name, c.progress(), nil)
-		cancel()
-		if err == nil {
-			lease = cmp.Or(acked.Lease, lease) // the consumer's lease may have been changed
-			c.hold(sent, lease, false)
-		} else if errors.Is(err, oncelog.ErrClaimLost) || errors.Is(err, oncelog.ErrNotFound) {
-			c.end(oncelog.ErrClaimLost)
-		} else if isVerdict(err) || isHopeless(err) {
-			c.hold(c.held, c.lease, true) // only this goroutine changes them
-		}
-	}
-}
-
-// hold records when this worker had the claim and for how long, and whether the cluster rejects its
-// renewals for a reason that stays. It makes isHeld check again.
-func (c *Claim) hold(at time.Time, lease time.Duration, rejected bool) {
-	c.mu.Lock()
-	c.held = at
-	c.lease = lease
-	c.rejected = rejected
-	c.mu.Unlock()
-	select {
-	case c.renewed <- struct{}{}:
-	default:
-	}
-}
-
-// isHeld reports whether an event may start: ctx hasn't ended, and this worker has the claim. If
-// the lease may have expired, because this process or the cluster hung, isHeld waits for the next
-// renewal, unless the cluster rejects it.
-func (c *Claim) isHeld(ctx context.Context) bool {
-	for ctx.Err() == nil && c.ctx.Err() == nil {
-		c.mu.Lock()
-		isSure, rejected := time.Since(c.held) < c.lease, c.rejected
-		c.mu.Unlock()
-		if isSure || rejected {
-			return isSure
-		}
-		select {
-		case <-ctx.Done():
-		case <-c.ctx.Done():
-		case <-c.renewed:
-		}
-	}
-	return false
-}
-
-// settle records that an event is done.
-func (c *Claim) settle(e *Delivery) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.done[e.ID] = true
-}
-
-// progress returns the ack for a renewal, with the events that are done so far. It doesn't set
-// Through, because there may be events up to that position that this worker never got. If all
-// events are done, it lists none: a complete list would end the claim, which only the last ack may
-// do.
-func (c *Claim) progress() *oncelog.Ack {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	a := &oncelog.Ack{Claim: c.Number}
-	if len(c.done) < len(c.Events) {
-		a.Events = slices.Concat(c.earlier, slices.Sorted(maps.Keys(c.done)))
-	}
-	return a
 }

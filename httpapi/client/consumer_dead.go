@@ -21,7 +21,7 @@ func (c *Consumer) RunDead(
 	s := newRunSettings(options)
 	w := c.newWorker(cmp.Or(s.batch, s.leastBatch()))
 	w.letters = &letters{tried: make(map[uint64]bool)}
-	return w.run(ctx, handle, s)
+	return newDispatcher(w, handle, s).run(ctx)
 }
 
 // letters records which dead letters a worker has tried.

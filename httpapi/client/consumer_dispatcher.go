@@ -1,137 +1,225 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/oncelog/oncelog"
 )
 
-// dispatcher passes the events of one claim to their handler. Only the goroutine of Run uses its
-// fields.
+// dispatcher passes a worker's events to its handlers.
+//
+// Usually, the worker has one claim, and its ack goes with the next request for events. If that claim
+// leaves a handler idle, it continues in the background, and the worker claims again under another
+// name. For example, with two handlers:
+//
+//	 0 ms  claim 1 has a slow event in lane 3, and a quick one in lane 5
+//	10 ms  the quick event is done
+//	35 ms  claim 1 moves to the background, and its report frees lane 5
+//	36 ms  claim 2 has new events of any lane except 3
+//
+// Only the goroutine of Run uses the fields. Handlers and requests have their own goroutines, and
+// run waits for the one value that each of them sends.
 type dispatcher struct {
-	worker    *worker
-	claim     *Claim
-	handle    func(context.Context, Delivery) error
-	onFailure func(Delivery, error)
-	// lanes contains the events that can't start yet, because an earlier event of their lane isn't
-	// done. ready contains the events that can start, in the order of the log. Each is the next
-	// event of its lane.
-	lanes map[int][]*Delivery
-	ready []*Delivery
-	// underWay is how many events are in progress. Each sends its outcome.
-	underWay int
-	outcomes chan outcome
-	// tried has the events that succeeded or failed.
-	tried map[uint64]bool
-	// released is set if an event is to be given back, and halted if no other event may start.
-	released, halted bool
+	runSettings
+	worker *worker
+	handle func(context.Context, Delivery) error
+	// name is the worker's own name.
+	name string
+	// hasOneClaim is set if the worker never moves a claim to the background.
+	hasOneClaim bool
+
+	// claims has the claims by their names, until their last ack is through. queues has those that
+	// haven't ended, oldest first. front is the queue that isn't in the background, or nil.
+	claims map[string]*Claim
+	queues []*queue
+	front  *queue
+	// busy has the lane and the queue of each event in progress.
+	busy map[int]*queue
+	// idleSince is since when a handler has been idle, or the zero time if all are busy.
+	idleSince time.Time
+	// resume is when the worker's pause ends. hasReportedPause is set when the worker reports an event
+	// that wasn't tried, until an event succeeds.
+	resume           time.Time
+	hasReportedPause bool
+	// isAsking is set during a request for events. Invariant: front is nil then, and only that request
+	// uses the worker's state. isDraining is set if the next request must wait until all claims have ended.
+	isAsking, isDraining bool
+	// stop ends the work. err is the first error that has caused this.
+	stop context.CancelFunc
+	err  error
+
+	outcomes  chan outcome
+	responses chan response
+	// woken gets a value after a renewal, at the time alarm, and when the work is to end.
+	woken chan struct{}
+	timer *time.Timer
+	alarm time.Time
 }
 
+// outcome is what a handler has returned.
 type outcome struct {
+	queue *queue
 	event *Delivery
 	err   error
 }
 
-func newDispatcher(
-	w *worker, c *Claim, handle func(context.Context, Delivery) error, onFailure func(Delivery, error),
-) *dispatcher {
-	d := &dispatcher{
-		worker: w, claim: c, handle: handle, onFailure: onFailure,
-		lanes: make(map[int][]*Delivery), outcomes: make(chan outcome, len(c.Events)),
-		tried: make(map[uint64]bool, len(c.Events)),
+func newDispatcher(w *worker, handle func(context.Context, Delivery) error, s runSettings) *dispatcher {
+	w.renewed = make(chan struct{}, 1)
+	return &dispatcher{
+		runSettings: s, worker: w, handle: handle, name: w.name,
+		hasOneClaim: s.concurrency == 1 || w.Lanes == 1 || w.letters != nil,
+		claims:      make(map[string]*Claim), busy: make(map[int]*queue),
+		outcomes:  make(chan outcome, min(s.concurrency, oncelog.MaxClaimEvents)),
+		responses: make(chan response, 1), woken: w.renewed,
 	}
-	for i := range c.Events {
-		e := &c.Events[i]
-		if w.letters != nil && w.letters.tried[e.ID] {
-			d.released = true
-			continue
-		}
-		d.lanes[e.Lane] = append(d.lanes[e.Lane], e)
-	}
-	for lane := range d.lanes {
-		d.free(lane)
-	}
-	return d
 }
 
-// run handles the events and then ends the claim. It starts no more events once ctx has ended, the
-// claim is lost, or an event wasn't tried.
-func (d *dispatcher) run(ctx context.Context, concurrency int) {
+// run claims events and handles them, until ctx ends, a request fails permanently, or no dead letters
+// are left. It then waits for all claims to end.
+func (d *dispatcher) run(ctx context.Context) error {
+	ctx, d.stop = context.WithCancel(ctx)
+	wake := func() { signal(d.woken) }
+	context.AfterFunc(ctx, wake)
+	d.timer = time.AfterFunc(stallPatience, wake)
+	defer d.close()
 	for {
-		for len(d.ready) > 0 && d.underWay < concurrency && !d.halted && d.claim.isHeld(ctx) {
-			d.begin()
+		d.step(ctx, time.Now())
+		if ctx.Err() != nil && !d.isAsking && len(d.claims) == 0 {
+			return d.err
 		}
-		if d.underWay == 0 {
-			break
+		select {
+		case o := <-d.outcomes:
+			d.settle(ctx, o)
+		case r := <-d.responses:
+			d.receive(r)
+		case <-d.woken:
 		}
-		o := <-d.outcomes
-		d.underWay--
-		d.settle(ctx, o)
 	}
-	if d.released || len(d.ready) > 0 {
-		d.claim.Release()
-		return
-	}
-	d.claim.Done()
 }
 
-// begin handles the next event on its own goroutine. A panic there ends the program, as it should.
-// The cluster then redelivers the events of the claim one by one, to find out which event causes
+// close releases what run has started. Claims are only left if Warn or onFailure has panicked.
+func (d *dispatcher) close() {
+	d.stop()
+	d.timer.Stop()
+	for _, c := range d.claims {
+		c.end(nil)
+	}
+}
+
+// step does everything that is due.
+func (d *dispatcher) step(ctx context.Context, now time.Time) {
+	for _, q := range d.queues {
+		d.start(ctx, q, now)
+	}
+	if len(d.busy) == d.concurrency {
+		d.idleSince = time.Time{}
+	} else if d.idleSince.IsZero() {
+		d.idleSince = now
+	}
+	if d.front != nil && d.front.running > 0 && d.mustMoveFront(ctx, now) {
+		d.leaveFront(now)
+	}
+	for _, q := range slices.Backward(d.queues) { // end removes the queue
+		if d.isOver(q, now) {
+			d.end(ctx, q, now)
+		} else if q.running > 0 {
+			d.share(q, now)
+		}
+	}
+	if d.front == nil && !d.isAsking && d.hasRoom(ctx, now) {
+		d.ask(ctx, nil)
+	}
+}
+
+// isDue reports whether a time has come. If it hasn't, isDue makes sure that run wakes up by then.
+func (d *dispatcher) isDue(at, now time.Time) bool {
+	if !now.Before(at) {
+		return true
+	}
+	if !now.Before(d.alarm) || at.Before(d.alarm) {
+		d.alarm = at
+		d.timer.Reset(at.Sub(now))
+	}
+	return false
+}
+
+// start gives a queue's events to the idle handlers, as long as the worker certainly has the claim.
+func (d *dispatcher) start(ctx context.Context, q *queue, now time.Time) {
+	q.unpark()
+	isHeld, isRejected := q.claim.isHeld(now)
+	if !isHeld && isRejected {
+		q.release(claimPause)
+		q.isHalted = true
+	}
+	if ctx.Err() != nil || q.claim.ctx.Err() != nil {
+		q.isHalted = true
+	}
+	for isHeld && !q.isHalted && len(d.busy) < d.concurrency {
+		e := q.take(d.busy)
+		if e == nil {
+			return
+		}
+		d.begin(q, e, now)
+	}
+}
+
+// begin handles an event on its own goroutine. A panic there ends the program, as it should. The
+// cluster then redelivers the events of the worker's claims one by one, to find out which event causes
 // the panic.
-func (d *dispatcher) begin() {
-	e := d.ready[0]
-	d.ready = d.ready[1:]
-	d.underWay++
+func (d *dispatcher) begin(q *queue, e *Delivery, now time.Time) {
+	d.busy[e.Lane] = q
+	q.running++
+	q.started, q.isShrunk = now, false
 	go func() {
-		o := outcome{e, errGone}
+		o := outcome{q, e, errGone}
 		defer func() { d.outcomes <- o }()
-		o.err = d.handle(d.claim.ctx, *e)
+		o.err = d.handle(q.claim.ctx, *e)
 	}()
 }
 
 // errGone is the error of a handler that ended its goroutine, as t.FailNow does.
 var errGone = errors.New("the handler did not return")
 
-// settle records how an event ended. After a success, the next event of its lane can start.
+// settle records how an event ended.
 func (d *dispatcher) settle(ctx context.Context, o outcome) {
+	q := o.queue
+	delete(d.busy, o.event.Lane)
+	q.running--
+	q.returned++
+	q.isShrunk = false
 	attempt, _ := errors.AsType[*oncelog.AttemptError](o.err)
 	switch {
 	case o.err == nil:
-		d.tried[o.event.ID] = true
-		d.claim.settle(o.event)
-		d.free(o.event.Lane)
-		// After a halt, the success of an event that started earlier doesn't show that events can
-		// be tried again.
-		if !d.halted {
-			d.worker.halted = false
+		q.succeed(o.event)
+		// The success of an event from before a pause doesn't show that events can be tried again.
+		if !q.arrived.Before(d.resume) {
+			d.hasReportedPause = false
 		}
-	case d.claim.ctx.Err() != nil: // The event has another worker now, so nothing has failed.
+	case q.claim.ctx.Err() != nil: // The event has another worker now, so nothing has failed.
 	case ctx.Err() != nil && (errors.Is(o.err, ctx.Err()) || errors.Is(o.err, context.Cause(ctx))):
-		d.released = true
+		q.release(0)
 	case attempt != nil && attempt.Pause > 0:
-		d.released, d.halted = true, true
-		d.claim.Fail(o.event.ID, o.err)
-		if !d.worker.halted {
-			d.worker.halted = true
+		q.release(max(attempt.Pause, claimPause))
+		d.pause(time.Now().Add(q.pause))
+		if !d.hasReportedPause {
+			d.hasReportedPause = true
 			d.worker.reportFailure(d.onFailure, o.event, o.err)
 		}
 	default:
-		d.tried[o.event.ID] = true
-		d.claim.Fail(o.event.ID, o.err)
+		q.fail(o.event, o.err)
 		d.worker.reportFailure(d.onFailure, o.event, o.err)
 	}
 }
 
-// free makes the next event of a lane ready, if there is one.
-func (d *dispatcher) free(lane int) {
-	rest := d.lanes[lane]
-	if len(rest) == 0 {
-		return
+// pause makes the worker give back all events that haven't started, and take no others for a while.
+func (d *dispatcher) pause(until time.Time) {
+	if until.After(d.resume) {
+		d.resume = until
 	}
-	d.lanes[lane] = rest[1:]
-	i, _ := slices.BinarySearchFunc(d.ready, rest[0], func(e, next *Delivery) int { return cmp.Compare(e.ID, next.ID) })
-	d.ready = slices.Insert(d.ready, i, rest[0])
+	for _, q := range d.queues {
+		q.isHalted = true
+	}
 }

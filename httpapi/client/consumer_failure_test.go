@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -154,7 +155,9 @@ func TestRunPausesWhenAnEventWasNotTried(t *testing.T) {
 			// Event 2 has succeeded since, so this is reported again.
 			"1m9s the consumer mailer takes no events for 30s, and event 3 was not tried: the disk is not mounted",
 		}, warned.lines, "%q", handled.lines)
-		require.Equal(t, oncelog.Ack{Claim: 1, Events: []uint64{1}, Release: true}, m.acks[0])
+		end := slices.IndexFunc(m.acks, func(a oncelog.Ack) bool { return len(a.Keep) == 0 })
+		require.Equal(t, []int{1}, m.acks[end-1].Keep, "the other lanes don't wait for event 1")
+		require.Equal(t, oncelog.Ack{Claim: m.acks[end-1].Claim + 1, Events: []uint64{1}, Release: true}, m.acks[end])
 		for _, ack := range m.acks {
 			require.Empty(t, ack.Failed)
 		}

@@ -14,6 +14,8 @@ import (
 
 // reportFailure reports an event that failed or wasn't tried.
 func (w *worker) reportFailure(onFailure func(Delivery, error), e *Delivery, err error) {
+	w.reporting.Lock()
+	defer w.reporting.Unlock()
 	attempt, _ := errors.AsType[*oncelog.AttemptError](err)
 	notTried := attempt != nil && attempt.Pause > 0
 	if onFailure != nil {
@@ -43,6 +45,8 @@ func (w *worker) logger() *slog.Logger { return cmp.Or(w.client.logger, slog.Def
 
 // warn reports an error after which the worker continues.
 func (w *worker) warn(err error) {
+	w.reporting.Lock()
+	defer w.reporting.Unlock()
 	if w.Warn != nil {
 		w.Warn(err)
 		return

@@ -45,7 +45,12 @@ func OnFailure(f func(Delivery, error)) RunOption { return func(s *runSettings) 
 // the other events back, and returns nil.
 //
 // Run handles the events of one lane in order, and up to [Concurrency] lanes at the same time. It
-// renews its claim for as long as handle takes.
+// renews its claims for as long as handle takes. A slow event only delays its own lane: idle handlers
+// get the events of another claim, and a claim that has started nothing for a second gives its
+// waiting lanes back. So [oncelog.Delivery.Claim] only increases within a lane.
+//
+// If the consumer limits its attempts, each retry runs alone, so that another event's crash can't
+// count against it. Run waits for the events in progress before it starts a retry.
 //
 // If handle returns an error, the attempt has failed, and the event is retried later. Run reports
 // the error to [OnFailure]. handle can wrap its error to decide what happens next:
@@ -62,26 +67,8 @@ func OnFailure(f func(Delivery, error)) RunOption { return func(s *runSettings) 
 // [oncelog.ErrClaimLost] as its cause. Run then continues with other events.
 func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Delivery) error, options ...RunOption) error {
 	s := newRunSettings(options)
-	return c.newWorker(cmp.Or(s.batch, s.leastBatch())).run(ctx, handle, s)
-}
-
-// run claims events and passes them to handle, until ctx ends or no dead letters are left.
-func (w *worker) run(ctx context.Context, handle func(context.Context, Delivery) error, s runSettings) error {
-	for claim, err := range w.claims(ctx) {
-		if err != nil {
-			return err
-		}
-		begun := time.Now()
-		d := newDispatcher(w, claim, handle, s.onFailure)
-		d.run(ctx, s.concurrency)
-		if w.letters != nil {
-			w.letters.pass(claim.Events, d.tried)
-		}
-		if s.batch == 0 {
-			w.limit = s.nextBatch(len(claim.Events), time.Since(begun))
-		}
-	}
-	return nil
+	w := c.newWorker(cmp.Or(s.batch, s.leastBatch()))
+	return newDispatcher(w, handle, s).run(ctx)
 }
 
 // nextBatch returns how many events to claim after a number of events took some time.
@@ -91,7 +78,7 @@ func (s *runSettings) nextBatch(events int, took time.Duration) int {
 	return min(max(int(n), s.leastBatch()), oncelog.MaxClaimEvents)
 }
 
-// leastBatch returns the least number of events to claim. A single handler needs only one. Several
-// handlers all wait for the slowest event at the end of a batch, so a batch has a few events for
-// each, to make such waits rare.
+// leastBatch returns the least number of events to claim. A single handler needs only one. With
+// several handlers, some are idle at the end of a batch, so a batch has a few events for each, to make
+// such waits rare.
 func (s *runSettings) leastBatch() int { return min(4*s.concurrency-3, oncelog.MaxClaimEvents) }

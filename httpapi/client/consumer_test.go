@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -24,8 +25,8 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// memoryConsumer is a durable consumer in memory, and the transport to its nodes. It gives all
-// events that aren't settled to one worker at a time.
+// memoryConsumer is a durable consumer in memory, and the transport to its nodes. It serves one worker
+// at a time, whose claim gets the unsettled events of all lanes that its other claims don't have.
 type memoryConsumer struct {
 	// before and after, if set, are called before a request has its effect and before its response.
 	// Their errors become the response, except for errCut, which is an error of the transport.
@@ -37,8 +38,11 @@ type memoryConsumer struct {
 	// settled has the events that are done or that the worker gave up. Tests of dead letters use
 	// one lane per event.
 	settled map[uint64]bool
+	// claim is the number of the last claim. claims has those that accept acks, and holders has the
+	// claim of each lane that isn't free.
 	claim   uint64
-	member  string
+	claims  map[uint64]oncelog.ConsumerClaim
+	holders map[int]uint64
 	// topics are the topics of the consumer. If they are set, they are its selection too.
 	topics oncelog.TopicPatterns
 	// acks has all acks that were applied. joined is how many of them came with a claim.
@@ -55,7 +59,10 @@ func (p webPage) Error() string { return fmt.Sprint("a web page with the status 
 
 // newMemoryConsumer returns a consumer with an event in each of the given lanes.
 func newMemoryConsumer(lanes ...int) *memoryConsumer {
-	m := &memoryConsumer{settled: make(map[uint64]bool), added: make(chan struct{}, 100)}
+	m := &memoryConsumer{
+		settled: make(map[uint64]bool), added: make(chan struct{}, 1),
+		claims: make(map[uint64]oncelog.ConsumerClaim), holders: make(map[int]uint64),
+	}
 	m.add(lanes...)
 	return m
 }
@@ -68,15 +75,25 @@ func (m *memoryConsumer) add(lanes ...int) {
 		r := oncelog.Record{ID: id, Event: event(fmt.Sprint(id)), ProcessedAt: time.Unix(0, 0).UTC()}
 		m.events = append(m.events, oncelog.Delivery{Record: r, Lane: lane, Attempt: 1})
 	}
-	m.added <- struct{}{}
+	m.wake()
 }
 
-// takeOver ends the claim, as another worker does after the lease.
+// wake makes a waiting request look for events again.
+func (m *memoryConsumer) wake() {
+	select {
+	case m.added <- struct{}{}:
+	default:
+	}
+}
+
+// takeOver ends all claims, as another worker does after the lease.
 func (m *memoryConsumer) takeOver() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.claim++
-	m.member = "another"
+	clear(m.claims)
+	clear(m.holders)
+	m.wake()
 }
 
 func (m *memoryConsumer) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -137,7 +154,7 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		if err := m.settle(&ack); err != nil {
 			return nil, err
 		}
-		return wire.AppendAcked(nil, &oncelog.Acked{Claim: ack.Claim, Left: 1, Lease: oncelog.DefaultLease})
+		return wire.AppendAcked(nil, &oncelog.Acked{Claim: m.keep(&ack), Left: 1, Lease: oncelog.DefaultLease})
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -165,16 +182,25 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 			m.joined++
 			r.Ack = nil
 		}
+		ends := func(claim uint64) bool {
+			member := m.claims[claim].Member
+			return member == r.Member || oncelog.WorkerOf(member) != oncelog.WorkerOf(r.Member)
+		}
+		maps.DeleteFunc(m.holders, func(_ int, claim uint64) bool { return ends(claim) })
 		for _, e := range m.events {
-			if !m.settled[e.ID] && e.ID > r.After && len(c.Events) < cmp.Or(r.Limit, oncelog.DefaultClaimEvents) && err == nil {
+			if !m.settled[e.ID] && m.holders[e.Lane] == 0 && e.ID > r.After && len(c.Events) < cmp.Or(r.Limit, oncelog.DefaultClaimEvents) && err == nil {
 				c.Events = append(c.Events, e)
 				c.Through = e.ID
 			}
 		}
 		if len(c.Events) > 0 {
 			m.claim++
-			m.member = r.Member
-			c.Claim, c.Lease = m.claim, oncelog.DefaultLease
+			maps.DeleteFunc(m.claims, func(claim uint64, _ oncelog.ConsumerClaim) bool { return ends(claim) })
+			m.claims[m.claim] = oncelog.ConsumerClaim{Member: r.Member, Through: c.Through}
+			for _, e := range c.Events {
+				m.holders[e.Lane] = m.claim
+			}
+			c.Claim, c.Lease, c.Alone = m.claim, oncelog.DefaultLease, new(false)
 		}
 		m.mu.Unlock()
 		if c.Claim > 0 || err != nil {
@@ -192,7 +218,8 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 
 // settle applies an ack. The caller must hold mu.
 func (m *memoryConsumer) settle(a *oncelog.Ack) error {
-	if a.Claim != m.claim {
+	claim, exists := m.claims[a.Claim]
+	if !exists {
 		return oncelog.ErrClaimLost
 	}
 	m.acks = append(m.acks, *a)
@@ -201,6 +228,9 @@ func (m *memoryConsumer) settle(a *oncelog.Ack) error {
 		failure := slices.IndexFunc(a.Failed, func(f oncelog.Failure) bool { return f.ID == e.ID })
 		failed[e.Lane] = failed[e.Lane] || failure >= 0
 		isBefore := func(id uint64) bool { return e.ID <= id && m.events[id-1].Lane == e.Lane }
+		if m.holders[e.Lane] != a.Claim {
+			continue
+		}
 		if !failed[e.Lane] && (e.ID <= a.Through || slices.ContainsFunc(a.Events, isBefore)) || failure >= 0 && a.Failed[failure].GiveUp {
 			m.settled[e.ID] = true
 		}
@@ -208,7 +238,28 @@ func (m *memoryConsumer) settle(a *oncelog.Ack) error {
 			return oncelog.ErrInvalid // as a node does
 		}
 	}
+	maps.DeleteFunc(m.holders, func(lane int, holder uint64) bool {
+		isOpen := func(e oncelog.Delivery) bool { return e.Lane == lane && !m.settled[e.ID] }
+		return holder == a.Claim && (a.Release || failed[lane] || !slices.ContainsFunc(m.events[:claim.Through], isOpen))
+	})
+	m.wake()
 	return nil
+}
+
+// keep gives back the lanes that an ack doesn't keep, and returns the claim's number. The caller must
+// hold mu.
+func (m *memoryConsumer) keep(a *oncelog.Ack) uint64 {
+	if len(a.Keep) == 0 {
+		return a.Claim
+	}
+	m.claim++
+	m.claims[m.claim] = m.claims[a.Claim]
+	delete(m.claims, a.Claim)
+	maps.DeleteFunc(m.holders, func(_ int, holder uint64) bool { return holder == a.Claim })
+	for _, lane := range a.Keep {
+		m.holders[lane] = m.claim
+	}
+	return m.claim
 }
 
 // open returns the events that are not settled.
@@ -243,8 +294,8 @@ func (j *journal) add(format string, args ...any) {
 	j.lines = append(j.lines, fmt.Sprintf(format, args...))
 }
 
-// Events of one lane are handled one after the other, and lanes at the same time. One request ends
-// a batch and starts the next.
+// Events of one lane are handled one after the other, and lanes at the same time. While the events
+// are quick, one request ends a batch and starts the next.
 func TestRunHandlesLanesAtTheSameTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -254,7 +305,7 @@ func TestRunHandlesLanesAtTheSameTime(t *testing.T) {
 		start := time.Now()
 		err := m.consumer(t).Run(ctx, func(_ context.Context, e client.Delivery) error {
 			did.add("%s begins %d", time.Since(start), e.ID)
-			time.Sleep(time.Second + time.Duration(e.ID)*time.Millisecond)
+			time.Sleep(10*time.Millisecond + time.Duration(e.ID)*10*time.Microsecond)
 			if e.ID == 5 {
 				m.add(1)
 			}
@@ -265,7 +316,7 @@ func TestRunHandlesLanesAtTheSameTime(t *testing.T) {
 		}, client.Concurrency(2))
 		require.NoError(t, err)
 		slices.Sort(did.lines) // those that happen at the same time
-		require.Equal(t, []string{"0s begins 1", "0s begins 3", "1.001s begins 2", "1.003s begins 4", "2.003s begins 5", "3.008s begins 6"}, did.lines)
+		require.Equal(t, []string{"0s begins 1", "0s begins 3", "10.01ms begins 2", "10.03ms begins 4", "20.03ms begins 5", "30.08ms begins 6"}, did.lines)
 		require.Empty(t, m.open())
 		require.Equal(t, []oncelog.Ack{{Claim: 1, Through: 5}, {Claim: 2, Through: 6}}, m.acks)
 		require.Equal(t, []string{"mailer", "claim", "claim", "ack"}, m.requests)
@@ -326,7 +377,12 @@ func TestRunRenewsTheLease(t *testing.T) {
 			}
 			return nil
 		}, client.Concurrency(1), client.BatchSize(3)))
-		require.Equal(t, []oncelog.Ack{{Claim: 1, Events: []uint64{1}}, {Claim: 1, Events: []uint64{1}}, {Claim: 1, Events: []uint64{1, 2}, Release: true}}, m.acks)
+		require.Equal(t, []oncelog.Ack{
+			{Claim: 1, Events: []uint64{1}, Keep: []int{1}, Member: m.claims[2].Member},
+			{Claim: 2, Events: []uint64{1}},
+			{Claim: 2, Events: []uint64{1}},
+			{Claim: 2, Events: []uint64{1, 2}, Release: true},
+		}, m.acks)
 		require.Equal(t, []uint64{3}, m.open())
 	})
 }
@@ -463,7 +519,7 @@ func TestRunGivesBackWhatHasNotBegun(t *testing.T) {
 		stopping := errors.New("the program stops")
 		require.NoError(t, m.consumer(t).Run(ctx, func(own context.Context, e client.Delivery) error {
 			if e.ID == 1 {
-				time.Sleep(time.Second)
+				time.Sleep(time.Second / 2)
 				cancel(stopping)
 				time.Sleep(time.Minute)
 				require.NoError(t, own.Err(), "it can finish")
@@ -472,7 +528,8 @@ func TestRunGivesBackWhatHasNotBegun(t *testing.T) {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}, client.Concurrency(2)))
-		require.Equal(t, oncelog.Ack{Claim: 1, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
+		require.Equal(t, []int{1}, m.acks[0].Keep, "the other lanes don't wait for event 1")
+		require.Equal(t, oncelog.Ack{Claim: 2, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
 		require.Equal(t, []uint64{2, 3, 4}, m.open())
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -29,10 +30,18 @@ const (
 	farewell = 10 * time.Second
 )
 
-// worker claims events. It has one claim at a time.
+// errMustDrain means that a worker should only request events again when its other claims have ended.
+var errMustDrain = errors.New("the worker must first end its other claims")
+
+// worker requests one claim after the other. Only one goroutine at a time may request events, but
+// any may call warn, conclude and acknowledge.
 type worker struct {
 	*Consumer
-	name string
+	// name is the name for the next claim. others has the claims that continue under other names.
+	name   string
+	others []*Claim
+	// renewed is described at [Claim].
+	renewed chan struct{}
 	// limit is how many events to request.
 	limit int
 	// batch is the most events that a loop over [Consumer.Claims] gets at a time, or 0 for a worker
@@ -47,8 +56,8 @@ type worker struct {
 	// pause is how long to take no events after the last claim. It is 0 unless the worker gave
 	// events back.
 	pause time.Duration
-	// halted is set when the worker reports an event that wasn't tried, until an event succeeds.
-	halted bool
+	// reporting is held during each call of Warn and of the function of [OnFailure].
+	reporting sync.Mutex
 	// blocked is the reason that Warn last got for a consumer that hands out no events.
 	blocked string
 	// known has the topics and the source of the consumer, as far as the worker knows.
@@ -112,10 +121,14 @@ func (w *worker) next(ctx context.Context) (*Claim, error) {
 			w.lose()
 		case err != nil && ctx.Err() != nil && w.ack == nil:
 			return nil, nil // nothing is left to report
+		case err != nil && w.ack == nil && len(w.others) > 0:
+			return nil, errMustDrain // the cause may be gone by the time the events in progress are done
 		case err != nil:
 			return nil, err
 		case claimed.Claim == 0 && w.letters != nil:
 			return nil, nil
+		case claimed.Claim == 0 && claimed.Alone != nil && len(w.others) > 0:
+			return nil, errMustDrain // the next event must run alone
 		case claimed.Claim == 0:
 			w.warnOf(claimed.Blocked)
 			w.warnOfTopics(ctx, claimed.Selection)
@@ -148,7 +161,7 @@ func (w *worker) claim(ctx context.Context) (oncelog.Claimed, error) {
 		return claimed, err
 	}
 	w.ack = nil
-	if claimed.Claim > 0 || ctx.Err() != nil || w.letters != nil {
+	if claimed.Claim > 0 || claimed.Alone != nil || ctx.Err() != nil || w.letters != nil {
 		return claimed, nil
 	}
 	// The lease starts at an unknown time after the request was sent, so the wait must be short
@@ -176,26 +189,82 @@ func (w *worker) ask(ctx context.Context, wait time.Duration) (oncelog.Claimed, 
 	}
 	call := workerRequest("/claim", body, w.warnOfRetries)
 	call.wait = wait
-	return askConsumer(ctx, w.client, w.Name, call, withDecoder(w.client, (*wire.Decoder).Claimed))
+	call.await = w.awaitRenewals
+	claimed, err := askConsumer(ctx, w.client, w.Name, call, withDecoder(w.client, (*wire.Decoder).Claimed))
+	if claimed.Alone == nil && len(claimed.Events) > 0 {
+		w.guessForOlderNode(&claimed)
+	}
+	return claimed, err
+}
+
+// awaitRenewals waits while the lease of another claim is in doubt. Otherwise, the first request
+// after an outage could take over events that this worker is still processing.
+func (w *worker) awaitRenewals(ctx context.Context) {
+	const interval = 50 * time.Millisecond
+	for slices.ContainsFunc(w.others, (*Claim).isInDoubt) {
+		if !sleep.For(ctx, interval) {
+			return
+		}
+	}
+}
+
+// guessForOlderNode adds what nodes up to 0.11.0 don't report, and errs toward yes. They deliver the
+// events of a lost claim one at a time.
+func (w *worker) guessForOlderNode(claimed *oncelog.Claimed) {
+	isSingle := len(claimed.Events) == 1
+	for i := range claimed.Events {
+		e := &claimed.Events[i]
+		e.Redelivered = e.Redelivered || isSingle || e.Attempt > 1
+	}
+	// The consumer may have been given a limit since the worker read its settings.
+	mayBeLimited := w.known.MaxAttempts != oncelog.NoLimit || claimed.Events[0].Attempt > 1
+	claimed.Alone = new(isSingle && mayBeLimited)
 }
 
 // settle sends the ack of the last claim without requesting events.
 func (w *worker) settle(ctx context.Context) error {
-	if w.ack == nil {
-		return nil
+	isLost, err := w.acknowledge(ctx, w.ack)
+	w.ack = nil
+	if isLost {
+		w.slowDown()
+	}
+	return err
+}
+
+// acknowledge sends the ack that ends a claim, unless it's nil. It warns if the claim was lost.
+func (w *worker) acknowledge(ctx context.Context, a *oncelog.Ack) (isLost bool, err error) {
+	if a == nil {
+		return false, nil
 	}
 	ctx, cancel := w.outlast(ctx)
 	defer cancel()
-	_, err := w.client.ack(ctx, w.Name, w.ack, w.warnOfRetries)
+	_, err = w.client.ack(ctx, w.Name, a, w.warnOfRetries)
 	if errors.Is(err, oncelog.ErrClaimLost) {
-		w.lose()
+		w.warn(oncelog.ErrClaimLost)
+		return true, nil
+	}
+	if err != nil {
+		err = fmt.Errorf("client: the end of a claim wasn't acknowledged, and its events may be redelivered: %w", err)
+	}
+	return false, err
+}
+
+// conclude stops renewing a claim of [Consumer.Run], and returns the ack that ends it. If the claim
+// was lost, it warns and returns nil.
+func (w *worker) conclude(ctx context.Context, c *Claim) *oncelog.Ack {
+	c.end(nil)
+	c.renewer.Wait()
+	if errors.Is(context.Cause(c.ctx), oncelog.ErrClaimLost) {
+		w.warn(oncelog.ErrClaimLost)
 		return nil
 	}
-	w.ack = nil
-	if err != nil {
-		return fmt.Errorf("client: the end of a claim wasn't acknowledged, and its events may be redelivered: %w", err)
+	if c.isShrinking() { // The ack needs the claim's new number.
+		ctx, cancel := w.outlast(ctx)
+		defer cancel()
+		_, _ = c.report(ctx) // The ack will run into the same error.
 	}
-	return nil
+	a, _ := c.result()
+	return a
 }
 
 // lose records that the last claim ended before its ack.
@@ -209,9 +278,10 @@ func (w *worker) lose() {
 func (w *worker) begin(ctx context.Context, claimed oncelog.Claimed) *Claim {
 	events := w.split(claimed)
 	c := &Claim{
-		Number: claimed.Claim, Events: events, consumer: w.Consumer,
+		Number: claimed.Claim, Events: events, consumer: w.Consumer, member: w.name, isAlone: *claimed.Alone,
 		through: claimed.Through, hasMore: len(w.rest.Events) > 0, lease: cmp.Or(claimed.Lease, oncelog.DefaultLease),
-		renewed: make(chan struct{}, 1), held: w.sent, done: make(map[uint64]bool),
+		urged: make(chan struct{}, 1), renewed: w.renewed, held: w.sent,
+		done: make(map[uint64]bool), closed: make(map[int]bool),
 	}
 	if w.ack != nil { // an ack that wasn't sent yet can only be for earlier batches of this claim
 		c.earlier = slices.Clip(w.ack.Events)

@@ -59,6 +59,8 @@ type request struct {
 	// warn, if set, is called once if a lasting request gets no response for a long time, or an
 	// error that would end other requests.
 	warn func(error)
+	// await, if set, is called before each attempt, and may delay it.
+	await func(context.Context)
 	// node is the node to ask, or nil for the next in turn.
 	node *target
 	// detour is shared by all attempts of the request. If it's nil, the request doesn't avoid slow nodes.
@@ -106,6 +108,9 @@ func (c *Client) do(ctx context.Context, r request, read func([]byte) error) err
 	ctx, cancel := c.limit(ctx, r, time.Now())
 	defer cancel()
 	return c.persist(ctx, r, func(b *backoff) error {
+		if r.await != nil {
+			r.await(ctx)
+		}
 		r.detour = &b.detour
 		return c.attempt(ctx, r, read)
 	})

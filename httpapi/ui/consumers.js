@@ -130,11 +130,20 @@ function failures({ name, failing, failures: shown = [] }) {
     failing > shown.length && h('p', { class: 'none' }, `These are the first ${whole(shown.length)} of ${whole(failing)}.`));
 }
 
+// A worker has further claims under names that oncelog.MemberOf derives from its own.
+const workerOf = (claim) => claim.member.replace(/\/oncelog-claim-\d+$/, '');
+
 function workers({ claims = [], asked_at: asked }) {
-  const row = (claim) => [claim.member, claim.lanes.join(', '), whole(claim.through), `in ${age(claim.seconds_left)}`];
+  const row = (worker) => {
+    const own = claims.filter((claim) => workerOf(claim) === worker);
+    const lanes = own.flatMap((claim) => claim.lanes).sort((a, b) => a - b);
+    const through = Math.max(...own.map((claim) => claim.through));
+    return [worker, lanes.join(', '), whole(through), `in ${age(Math.min(...own.map((claim) => claim.seconds_left)))}`];
+  };
+  const names = [...new Set(claims.map(workerOf))];
   const idle = asked ? `No worker has events right now. The last request for events came ${ago(asked)}.` : 'No worker has asked for events in the last minute.';
   return section('workers', 'Workers',
-    claims.length ? table(['Worker', 'Lanes', 'Up to position', 'Lease ends'], claims.map(row)) : h('p', { class: 'none' }, idle));
+    claims.length ? table(['Worker', 'Lanes', 'Up to position', 'Lease ends'], names.map(row)) : h('p', { class: 'none' }, idle));
 }
 
 function deadLetters({ name, dead: count }) {

@@ -47,6 +47,18 @@ func TestConsumeAndConsumers(t *testing.T) {
 	require.Equal(t, cli.ExitFailed, fixed.status)
 	require.Contains(t, fixed.err, "lanes")
 
+	good(t, "", "publish", target, "--topic", "crm", "--event-id", "1", `{"customerId":"acme"}`)
+	const mistyped = `(?s)warning: --key "/payload/customer_id": all events.*share\s+one\s+lane.*customerId`
+	for _, settings := range [][]string{{"--topic", "crm", "--key", "/payload/customer_id"}, {"--no-create"}} {
+		crm := startCommand(t, append([]string{"consume", "crm", target}, settings...)...)
+		crm.err.Find(t, mistyped+`.*crm has`)
+		require.Equal(t, cli.ExitGood, crm.end())
+	}
+	require.Regexp(t, mistyped, do(t, "", "consumers", "show", "crm", target).err)
+	right := startCommand(t, "consume", "crm2", target, "--topic", "crm", "--key", "/payload/customerId")
+	right.err.Find(t, `^crm2 has 1 event`)
+	require.Equal(t, cli.ExitGood, right.end())
+
 	require.Equal(t, "mailer is removed\n", good(t, "", "consumers", "remove", "mailer", target))
 	require.Contains(t, do(t, "", "consumers", "show", "mailer", target).err, `there is no consumer "mailer"`)
 }

@@ -66,7 +66,8 @@ redelivered if its worker dies before it has reported the event as done.
 
 The command gets each event as a line of JSON on its standard input, and the
 variables ONCELOG_ID, ONCELOG_TOPIC, ONCELOG_EVENT_ID, ONCELOG_LANE,
-ONCELOG_ATTEMPT and ONCELOG_CLAIM. Exit status 0 means that the event is done.
+ONCELOG_ATTEMPT and ONCELOG_CLAIM. ONCELOG_REDELIVERED is true if the command
+may have run for the event before. Exit status 0 means that the event is done.
 After any other status, the event is retried after a pause. With --attempts, it
 becomes a dead letter at the limit. To process dead letters again, use --dead.
 

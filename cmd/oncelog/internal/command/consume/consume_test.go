@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -41,6 +42,24 @@ func TestACommandGetsTheEvent(t *testing.T) {
 	w, out, _ := newWorker(`cat; echo "$ONCELOG_ID $ONCELOG_TOPIC $ONCELOG_EVENT_ID $ONCELOG_LANE $ONCELOG_ATTEMPT $ONCELOG_CLAIM"`)
 	require.NoError(t, w.execute(t.Context(), clitest.Delivery()))
 	require.Equal(t, []string{deliveryJSON, "54107 order a b 3 2 912", ""}, strings.Split(out.String(), "\n"))
+}
+
+func TestACommandAndAWebhookLearnOfARedelivery(t *testing.T) {
+	t.Parallel()
+	headers := make(chan string, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		headers <- r.Header.Get("Oncelog-Redelivered")
+	}))
+	defer receiver.Close()
+	for redelivered, header := range map[bool]string{false: "", true: "true"} {
+		e := clitest.Delivery()
+		e.Redelivered = redelivered
+		w, out, _ := newWorker(`printf %s "$ONCELOG_REDELIVERED"`)
+		require.NoError(t, w.execute(t.Context(), e))
+		require.Equal(t, cmp.Or(header, "false"), out.String())
+		require.NoError(t, hookTo(t, receiver.URL).send(t.Context(), e))
+		require.Equal(t, header, <-headers)
+	}
 }
 
 // The reason for a failure is the last line that the command has written, or else how the command

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -142,7 +143,7 @@ func newConsumersShow(c *console.Console) *cobra.Command {
 		Short: "Show a consumer, its workers, and the events that keep failing",
 		Args:  cli.MaxArgs(1),
 	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
-		s, err := log.ConsumerState(ctx, name)
+		s, err := log.ConsumerState(printingWarnings(ctx, c), name)
 		if err != nil {
 			return err
 		}
@@ -195,7 +196,7 @@ func printClaims(c *console.Console, s *oncelog.Consumer) {
 	}
 	c.Print("")
 	t := c.NewTable("claim", "lanes", "up to", "lease", "worker")
-	for _, claim := range s.Claims {
+	for _, claim := range claimsByWorker(s.Claims) {
 		left := "expired"
 		if claim.Left > 0 {
 			left = flagtype.DurationText(claim.Left.Round(time.Second))
@@ -203,6 +204,25 @@ func printClaims(c *console.Console, s *oncelog.Consumer) {
 		t.AppendRow([]any{claim.Claim, len(claim.Lanes), claim.Through, left, claim.Member})
 	}
 	t.Render()
+}
+
+// claimsByWorker joins the claims of each worker into one, with the newest number and position, all
+// lanes, and the lease that ends first.
+func claimsByWorker(claims []oncelog.ConsumerClaim) (joined []oncelog.ConsumerClaim) {
+	for _, claim := range claims {
+		claim.Member = oncelog.WorkerOf(claim.Member)
+		i := slices.IndexFunc(joined, func(c oncelog.ConsumerClaim) bool { return c.Member == claim.Member })
+		if i < 0 {
+			joined = append(joined, claim)
+			continue
+		}
+		all := &joined[i]
+		all.Claim = max(all.Claim, claim.Claim)
+		all.Lanes = slices.Concat(all.Lanes, claim.Lanes)
+		all.Through = max(all.Through, claim.Through)
+		all.Left = min(all.Left, claim.Left)
+	}
+	return joined
 }
 
 // printFailures shows which events of a consumer keep failing, and why.

@@ -59,6 +59,17 @@ func TestWaitingWorkersAreShown(t *testing.T) {
 	require.Contains(t, out.String(), "\nNo worker is processing events. A worker last asked for events 3s ago.\n")
 }
 
+func TestAWorkerWithSeveralClaimsHasOneRow(t *testing.T) {
+	t.Parallel()
+	c, out := newConsole()
+	printClaims(c, &oncelog.Consumer{Claims: []oncelog.ConsumerClaim{
+		{Claim: 7, Member: "host", Lanes: []int{0}, Through: 90, Left: 12 * time.Second},
+		{Claim: 8, Member: "host+2", Lanes: []int{1}, Through: 70, Left: 20 * time.Second},
+		{Claim: 9, Member: oncelog.MemberOf("host", 2), Lanes: []int{2, 3}, Through: 80, Left: 30 * time.Second},
+	}})
+	require.Regexp(t, `worker\n *9 +3 +90 +12s +host\n *8 +1 +70 +20s +host\+2\n$`, out.String())
+}
+
 // The tables of consumers and of failures fit a terminal of 80 columns.
 func TestConsumersFitTheTerminal(t *testing.T) {
 	t.Parallel()

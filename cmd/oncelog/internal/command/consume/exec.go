@@ -29,7 +29,7 @@ func (w *worker) execute(ctx context.Context, e client.Delivery) error {
 	cmd.Env = append(os.Environ(),
 		fmt.Sprint(cli.EnvPrefix, "ID=", e.ID), cli.EnvPrefix+"TOPIC="+e.Topic, cli.EnvPrefix+"EVENT_ID="+e.EventID,
 		fmt.Sprint(cli.EnvPrefix, "LANE=", e.Lane), fmt.Sprint(cli.EnvPrefix, "ATTEMPT=", e.Attempt),
-		fmt.Sprint(cli.EnvPrefix, "CLAIM=", e.Claim))
+		fmt.Sprint(cli.EnvPrefix, "CLAIM=", e.Claim), fmt.Sprint(cli.EnvPrefix, "REDELIVERED=", e.Redelivered))
 	// In a process group of its own, the command doesn't get the Ctrl-C that stops this program.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }

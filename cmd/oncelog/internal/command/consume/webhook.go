@@ -79,6 +79,9 @@ func (h *webhook) send(ctx context.Context, e client.Delivery) error {
 	}
 	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("User-Agent", "oncelog/"+version.Current().Version)
+	if e.Redelivered {
+		r.Header.Set("Oncelog-Redelivered", "true")
+	}
 	// This sends no header. It tells net/http that it may repeat the request if the receiver has
 	// closed an idle connection in the meantime.
 	r.Header["Idempotency-Key"] = nil

@@ -49,6 +49,14 @@ class Blocking(Customer, unittest.TestCase):
             log.consume(self.name, print, stop=stop, topics=["order"])
         self.assertRegex(logged.output[0], f"the topic refund.*consumers seek {self.name} ")
 
+    def test_a_worker_with_a_mistyped_key_warns(self):
+        stop = threading.Event()
+        stop.set()
+        log.publish(self.name, {"customerId": "acme"})
+        with self.assertLogs("oncelog", "WARNING") as logged:
+            log.consume(self.name, print, stop=stop, topics=self.name, key="/payload/customer_id")
+        self.assertRegex(logged.output[0], "share one lane.*customerId")
+
     def test_a_worker_names_the_consumer_that_it_waits_for(self):
         with self.assertLogs("oncelog", "WARNING") as logged:
             log.consume(self.name, print, stop=mock.Mock(is_set=lambda: bool(logged.output)), create=False)
@@ -288,6 +296,18 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
         self.assertTrue(calls.pop().cancel())  # while its batch is on its way
         await asyncio.gather(*calls)
         await self.await_row(0, 18)
+
+    async def test_a_worker_whose_event_loop_is_blocked_warns(self):
+        await self.log.publish(self.name, {})
+
+        async def handle(event):
+            time.sleep(1.1)
+            stop.set()
+
+        stop = asyncio.Event()
+        with self.assertLogs("oncelog", "WARNING") as logged:
+            await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=1)
+        self.assertRegex("\n".join(logged.output), "event loop was blocked .* lease of 1 s")
 
     async def test_a_cancelled_worker_gives_its_event_back(self):
         await self.log.publish(self.name, {})

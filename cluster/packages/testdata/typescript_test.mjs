@@ -59,6 +59,19 @@ test("a worker that drops a topic warns", async (t) => {
   assert.match(warn.mock.calls[0].arguments[0], new RegExp(`the topic refund.*consumers seek ${name} `));
 });
 
+test("a worker warns of a mistyped key, and of a blocked event loop", async (t) => {
+  const [name, stop] = [randomUUID(), new AbortController()];
+  const warn = t.mock.method(console, "warn", () => {});
+  await log.publish(name, { customerId: "acme" });
+  await log.consume(name, () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+    stop.abort();
+  }, { signal: stop.signal, topics: [name], key: "/payload/customer_id", leaseSeconds: 1 });
+  const warnings = warn.mock.calls.map((call) => call.arguments[0]).join("\n");
+  assert.match(warnings, /share one lane.*customerId/);
+  assert.match(warnings, /event loop was blocked .* lease of 1 s/);
+});
+
 test("a worker names the consumer that it waits for", async (t) => {
   const [name, stop] = [randomUUID(), new AbortController()];
   const warn = t.mock.method(console, "warn", () => stop.abort());

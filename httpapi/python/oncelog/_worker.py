@@ -4,6 +4,7 @@ from __future__ import annotations
 import inspect
 import os
 import socket
+import threading
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -17,9 +18,11 @@ from ._errors import Error, Invalid, Unavailable
 from ._events import Event, encode
 from ._json import loads
 from ._nodes import Nodes, Request
-from ._runtime import logger
+from ._runtime import Tasks, logger
 
 _WAIT = 1  # seconds. A worker can't stop while a node waits for events.
+_SLOW = 1  # seconds. If an event takes longer, other workers get the claim's other lanes.
+_TICK = 0.1  # seconds between two looks at the claim
 
 
 class Stop(Protocol):
@@ -31,12 +34,39 @@ class Stop(Protocol):
 @dataclass
 class _Claim:
     number: int
+    lanes: set[int]
     done: list[int] = field(default_factory=list)
     failed: list[dict[str, Any]] = field(default_factory=list)
     lost: bool = False
+    # The lock guards the fields below, because Client keeps the lease in another thread.
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    running: tuple[int, float] | None = None  # the lane of the event in progress, and when it started
+    shrunk: bool = False  # The other lanes may be gone, so no other event may start.
+    shrinking: dict[str, Any] | None = None  # the request that gives them back, until its outcome is known
 
     def ack(self) -> dict[str, Any]:
-        return {"claim": self.number, "events": self.done, "failed": self.failed}
+        return {"claim": self.number, "events": list(self.done), "failed": list(self.failed)}
+
+    def start(self, lane: int) -> bool:
+        """Note that an event starts, unless the claim is lost or has shrunk."""
+        with self.lock:
+            if self.lost or self.shrunk:
+                return False
+            self.running = lane, monotonic()
+            return True
+
+    def finish(self) -> None:
+        with self.lock:
+            self.running = None
+
+    def shrink_if_slow(self, member: str) -> None:
+        with self.lock:
+            if self.running is None or self.shrunk or len(self.lanes) == 1:
+                return
+            lane, started = self.running
+            if monotonic() - started >= _SLOW:
+                self.shrunk = True
+                self.shrinking = {**self.ack(), "keep": [lane], "member": member}
 
 
 class Worker:
@@ -57,20 +87,21 @@ class Worker:
         else:
             await self._await_consumer()
         self._nodes.runtime.spawn(self._keep_lease())
+        if isinstance(self._nodes.runtime, Tasks):
+            self._nodes.runtime.spawn(self._watch_loop())
         try:
             limit = 1
             while not self._stopping():
                 events = await self._next_claim(limit)
                 begin = monotonic()
-                if self._claim:
-                    await self._process(self._claim, events)
+                tried = await self._process(self._claim, events) if self._claim else 0
                 # About a second of work, so that other workers get their share.
-                limit = min(max(int(len(events) / max(monotonic() - begin, 0.01)), 1), 100)
+                limit = min(max(int(tried / max(monotonic() - begin, 0.01)), 1), 100)
         finally:
             self._ended = True
             if self._claim:
-                report = self._report(self._claim, {**self._claim.ack(), "release": True})
-                await self._nodes.runtime.shield(report, f"{self._name}: the last events will be redelivered")
+                release = self._release(self._claim)
+                await self._nodes.runtime.shield(release, f"{self._name}: the last events will be redelivered")
 
     async def _await_consumer(self) -> None:
         misses = 0
@@ -91,9 +122,9 @@ class Worker:
             await self._nodes.runtime.wait((), _WAIT)
 
     def _read_consumer(self, response: httpx.Response) -> int:
-        """Return the lease, and warn if this worker's settings have narrowed the consumer."""
+        """Return the lease, and log the warnings about the consumer."""
         for warning in loads(response.headers.get("Oncelog-Warnings", "[]").encode()):
-            if warning["code"] == "narrowed":
+            if warning["code"] in ("narrowed", "missing_key"):
                 logger.warning("%s", warning["detail"])
         return int(loads(response.content)["lease_seconds"])
 
@@ -103,6 +134,9 @@ class Worker:
     async def _next_claim(self, limit: int) -> list[Event]:
         request: dict[str, Any] = {"member": self._member, "limit": limit, "wait": self._wait}
         if self._claim:
+            if not await self._shrink(self._claim):  # The ack needs the claim's new number.
+                await self._nodes.runtime.wait((), _TICK)
+                return []
             request["ack"] = self._claim.ack()
         call = Request(self._nodes, "POST", self._path + "/claim", encode(request), wait=self._wait, exclusive=True)
         try:
@@ -124,15 +158,22 @@ class Worker:
         if not claim["claim"]:
             return None, []
         self._lease = claim["lease_seconds"]
-        return _Claim(claim["claim"]), claim["events"]
+        events = claim["events"]
+        # Nodes up to 0.11.0 have neither field, and deliver the events of a lost claim one at a time.
+        may_be_lost = len(events) == 1 and "alone" not in claim
+        for event in events:
+            event.setdefault("redelivered", may_be_lost or event["attempt"] > 1)
+        return _Claim(claim["claim"], {event["lane"] for event in events}), events
 
-    async def _process(self, claim: _Claim, events: list[Event]) -> None:
+    async def _process(self, claim: _Claim, events: list[Event]) -> int:
+        """Return how many events were tried. The next claim gives the others back."""
         failed_lanes = set()
         for event in events:
-            if self._stopping() or claim.lost:
-                return
             if event["lane"] in failed_lanes:  # The events of a lane are processed in order.
                 continue
+            # After shrinking, even the kept lane must wait, because a lone worker follows the log's order.
+            if self._stopping() or not claim.start(event["lane"]):
+                break
             try:
                 result = self._handle(event)
                 if inspect.isawaitable(result):
@@ -143,12 +184,52 @@ class Worker:
                 reason = f"{type(error).__name__}: {error}".encode(errors="replace")[:255].decode(errors="ignore")
                 claim.failed.append({"id": event["id"], "reason": reason})
                 failed_lanes.add(event["lane"])
+            finally:
+                claim.finish()
+        return len(claim.done) + len(claim.failed)
 
     async def _keep_lease(self) -> None:
+        """Renew the claim, and give lanes back. One loop does both, because the latter changes the claim's number."""
+        renewed = monotonic()
         while not self._ended:
             if claim := self._claim:
-                await self._report(claim, {"claim": claim.number, "events": list(claim.done)})
-            await self._nodes.runtime.wait((), min(self._lease, 30) / 3)
+                claim.shrink_if_slow(self._member)
+                if await self._shrink(claim) and monotonic() - renewed >= min(self._lease, 30) / 3:
+                    await self._report(claim, {"claim": claim.number, "events": list(claim.done)})
+                    renewed = monotonic()
+            await self._nodes.runtime.wait((), _TICK)
+
+    async def _watch_loop(self) -> None:
+        """Warn if the event loop is blocked for so long that no renewal can save the claim."""
+        while not self._ended:
+            begin = monotonic()
+            await self._nodes.runtime.wait((), _TICK)
+            silence = monotonic() - begin
+            if self._claim and silence > self._lease:
+                logger.warning(
+                    "%s: the event loop was blocked for %.1f s, which is longer than the lease of %s s, so other "
+                    "workers may repeat events: await slow work, or raise lease_seconds",
+                    self._name, silence, self._lease)
+
+    async def _shrink(self, claim: _Claim) -> bool:
+        """Send the claim's request to give lanes back, if it has one. Return whether its number is certain."""
+        request = claim.shrinking
+        if request is None:
+            return True
+        call = Request(self._nodes, "POST", self._path + "/ack", encode(request))
+        try:
+            claim.number = await call.run(lambda response: int(loads(response.content)["claim"]))
+        except Unavailable as error:
+            logger.warning("%s: still trying: %s", self._name, error)
+            return False
+        except Error:
+            pass  # Nodes up to 0.11.0 reject the request. The next one runs into any other error again.
+        claim.shrinking = None
+        return True
+
+    async def _release(self, claim: _Claim) -> None:
+        await self._shrink(claim)
+        await self._report(claim, {**claim.ack(), "release": True})
 
     async def _report(self, claim: _Claim, ack: dict[str, Any]) -> None:
         try:

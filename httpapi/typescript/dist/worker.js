@@ -6,6 +6,8 @@ import { Exchange } from "./exchange.js";
 import { Invalid, OncelogError, Unavailable } from "./errors.js";
 import { parse, stringify } from "./json.js";
 const WAIT = 1; // seconds. A worker can't stop while a node waits for events.
+const SLOW = 1; // seconds. If an event takes longer, other workers get the claim's other lanes.
+const TICK = 0.1; // seconds between two looks at the claim
 /** @internal */
 export class Worker {
     cluster;
@@ -34,21 +36,21 @@ export class Worker {
             await this.#awaitConsumer();
         }
         void this.#keepLease();
+        void this.#watchLoop();
         try {
             for (let limit = 1; !this.signal?.aborted;) {
                 const events = await this.#nextClaim(limit);
                 const begin = performance.now();
-                if (this.#claim)
-                    await this.#process(this.#claim, events);
+                const tried = this.#claim ? await this.#process(this.#claim, events) : 0;
                 // About a second of work, so that other workers get their share.
-                const perSecond = (1000 * events.length) / Math.max(performance.now() - begin, 10);
+                const perSecond = (1000 * tried) / Math.max(performance.now() - begin, 10);
                 limit = Math.min(Math.max(Math.floor(perSecond), 1), 100);
             }
         }
         finally {
             this.#ended = true;
             if (this.#claim)
-                await this.#report(this.#claim, { ...this.#claim.ack, release: true });
+                await this.#release(this.#claim);
         }
     }
     async #awaitConsumer() {
@@ -74,13 +76,23 @@ export class Worker {
         }
     }
     async #nextClaim(limit) {
+        if (this.#claim && !(await this.#shrink(this.#claim))) { // The ack needs the claim's new number.
+            await sleep(TICK * 1000);
+            return [];
+        }
         const wait = this.#wait;
         const request = { member: this.#member, limit, wait, ack: this.#claim?.ack };
         try {
             const response = await this.#send("POST", "/claim", request, { wait, exclusive: true });
-            const { claim, lease_seconds = this.#lease, events = [] } = response;
+            const { claim, lease_seconds = this.#lease, alone } = response;
+            const events = response.events ?? [];
+            // Nodes up to 0.11.0 have neither field, and deliver the events of a lost claim one at a time.
+            const mayBeLost = events.length === 1 && alone === undefined;
+            for (const event of events)
+                event.redelivered ??= mayBeLost || event.attempt > 1;
+            const lanes = new Set(events.map((event) => event.lane));
             this.#lease = lease_seconds;
-            this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lost: false } : undefined;
+            this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lanes, lost: false } : undefined;
             // A node that is cut off also ends a wait without events. A request that doesn't wait shows that sooner.
             this.#wait = wait > 0 && events.length === 0 ? 0 : WAIT;
             return events;
@@ -99,13 +111,16 @@ export class Worker {
             return [];
         }
     }
+    /** Returns how many events were tried. The next claim gives the others back. */
     async #process(claim, events) {
         const failedLanes = new Set();
         for (const event of events) {
-            if (this.signal?.aborted || claim.lost)
-                return;
+            // After shrinking, even the kept lane must wait, because a lone worker follows the log's order.
+            if (this.signal?.aborted || claim.lost || claim.shrunk)
+                break;
             if (failedLanes.has(event.lane))
                 continue; // The events of a lane are processed in order.
+            claim.running = { lane: event.lane, started: performance.now() };
             try {
                 await this.handle(event);
                 claim.ack.events.push(event.id);
@@ -115,15 +130,62 @@ export class Worker {
                 claim.ack.failed.push({ id: event.id, reason: shorten(String(error)) });
                 failedLanes.add(event.lane);
             }
+            claim.running = undefined;
+        }
+        return claim.ack.events.length + claim.ack.failed.length;
+    }
+    /** Renews the claim, and gives lanes back. One loop does both, because the latter changes the claim's number. */
+    async #keepLease() {
+        for (let renewed = performance.now(); !this.#ended; await tick()) {
+            const claim = this.#claim;
+            if (!claim)
+                continue;
+            this.#shrinkIfSlow(claim);
+            if ((await this.#shrink(claim)) && secondsSince(renewed) >= Math.min(this.#lease, 30) / 3) {
+                await this.#report(claim, { claim: claim.ack.claim, events: claim.ack.events });
+                renewed = performance.now();
+            }
         }
     }
-    async #keepLease() {
+    /** Warns if the event loop is blocked for so long that no renewal can save the claim. */
+    async #watchLoop() {
         while (!this.#ended) {
-            const claim = this.#claim;
-            if (claim)
-                await this.#report(claim, { claim: claim.ack.claim, events: claim.ack.events });
-            await sleep((Math.min(this.#lease, 30) * 1000) / 3, undefined, { ref: false });
+            const begin = performance.now();
+            await tick();
+            const silence = secondsSince(begin);
+            if (!this.#claim || silence <= this.#lease)
+                continue;
+            const blocked = `the event loop was blocked for ${silence.toFixed(1)} s`;
+            this.#warn(`${blocked}, which is longer than the lease of ${this.#lease} s, so other workers may repeat events`, "await slow work, or raise leaseSeconds");
         }
+    }
+    #shrinkIfSlow(claim) {
+        const { running, shrunk, lanes, ack } = claim;
+        if (!running || shrunk || lanes.size === 1 || secondsSince(running.started) < SLOW)
+            return;
+        claim.shrunk = true;
+        claim.shrinking = { ...structuredClone(ack), keep: [running.lane], member: this.#member };
+    }
+    /** Sends the claim's request to give lanes back, if it has one. Returns whether its number is certain. */
+    async #shrink(claim) {
+        if (!claim.shrinking)
+            return true;
+        try {
+            claim.ack.claim = (await this.#send("POST", "/ack", claim.shrinking)).claim;
+        }
+        catch (error) {
+            if (error instanceof Unavailable) {
+                this.#warn("still trying", error);
+                return false;
+            }
+            // Nodes up to 0.11.0 reject the request. The next one runs into any other error again.
+        }
+        claim.shrinking = undefined;
+        return true;
+    }
+    async #release(claim) {
+        await this.#shrink(claim);
+        await this.#report(claim, { ...claim.ack, release: true });
     }
     async #report(claim, ack) {
         try {
@@ -141,7 +203,7 @@ export class Worker {
         const request = { method, path, ...(body && { body: stringify(body) }), ...options };
         return new Exchange(this.cluster, request).run(({ headers, text }) => {
             for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
-                if (code === "narrowed")
+                if (code === "narrowed" || code === "missing_key")
                     console.warn(`oncelog: ${detail}`);
             }
             return parse(text);
@@ -150,6 +212,13 @@ export class Worker {
     #warn(what, error) {
         console.warn(`oncelog: ${this.name}: ${what}: ${error}`);
     }
+}
+/** Waits without keeping the process from ending. */
+function tick() {
+    return sleep(TICK * 1000, undefined, { ref: false });
+}
+function secondsSince(time) {
+    return (performance.now() - time) / 1000;
 }
 function isClaimLost(error) {
     return error instanceof OncelogError && error.problem.code === "claim_lost";

@@ -8,10 +8,19 @@ import { parse, stringify } from "./json.js";
 import type { Delivery, Signal } from "./types.js";
 
 const WAIT = 1; // seconds. A worker can't stop while a node waits for events.
+const SLOW = 1; // seconds. If an event takes longer, other workers get the claim's other lanes.
+const TICK = 0.1; // seconds between two looks at the claim
 
 interface Claim {
   ack: { claim: number; events: number[]; failed: { id: number; reason: string }[] };
+  lanes: Set<number>;
   lost: boolean;
+  /** The lane of the event in progress, and when it started. */
+  running?: { lane: number; started: number } | undefined;
+  /** The other lanes may be gone, so no other event may start. */
+  shrunk?: boolean;
+  /** The request that gives them back, until its outcome is known. */
+  shrinking?: object | undefined;
 }
 
 /** @internal */
@@ -38,18 +47,19 @@ export class Worker {
       await this.#awaitConsumer();
     }
     void this.#keepLease();
+    void this.#watchLoop();
     try {
       for (let limit = 1; !this.signal?.aborted; ) {
         const events = await this.#nextClaim(limit);
         const begin = performance.now();
-        if (this.#claim) await this.#process(this.#claim, events);
+        const tried = this.#claim ? await this.#process(this.#claim, events) : 0;
         // About a second of work, so that other workers get their share.
-        const perSecond = (1000 * events.length) / Math.max(performance.now() - begin, 10);
+        const perSecond = (1000 * tried) / Math.max(performance.now() - begin, 10);
         limit = Math.min(Math.max(Math.floor(perSecond), 1), 100);
       }
     } finally {
       this.#ended = true;
-      if (this.#claim) await this.#report(this.#claim, { ...this.#claim.ack, release: true });
+      if (this.#claim) await this.#release(this.#claim);
     }
   }
 
@@ -73,13 +83,22 @@ export class Worker {
   }
 
   async #nextClaim(limit: number): Promise<Delivery[]> {
+    if (this.#claim && !(await this.#shrink(this.#claim))) { // The ack needs the claim's new number.
+      await sleep(TICK * 1000);
+      return [];
+    }
     const wait = this.#wait;
     const request = { member: this.#member, limit, wait, ack: this.#claim?.ack };
     try {
       const response = await this.#send("POST", "/claim", request, { wait, exclusive: true });
-      const { claim, lease_seconds = this.#lease, events = [] } = response;
+      const { claim, lease_seconds = this.#lease, alone } = response;
+      const events: Delivery[] = response.events ?? [];
+      // Nodes up to 0.11.0 have neither field, and deliver the events of a lost claim one at a time.
+      const mayBeLost = events.length === 1 && alone === undefined;
+      for (const event of events) event.redelivered ??= mayBeLost || event.attempt > 1;
+      const lanes = new Set(events.map((event) => event.lane));
       this.#lease = lease_seconds;
-      this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lost: false } : undefined;
+      this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lanes, lost: false } : undefined;
       // A node that is cut off also ends a wait without events. A request that doesn't wait shows that sooner.
       this.#wait = wait > 0 && events.length === 0 ? 0 : WAIT;
       return events;
@@ -96,11 +115,14 @@ export class Worker {
     }
   }
 
-  async #process(claim: Claim, events: Delivery[]): Promise<void> {
+  /** Returns how many events were tried. The next claim gives the others back. */
+  async #process(claim: Claim, events: Delivery[]): Promise<number> {
     const failedLanes = new Set<number>();
     for (const event of events) {
-      if (this.signal?.aborted || claim.lost) return;
+      // After shrinking, even the kept lane must wait, because a lone worker follows the log's order.
+      if (this.signal?.aborted || claim.lost || claim.shrunk) break;
       if (failedLanes.has(event.lane)) continue; // The events of a lane are processed in order.
+      claim.running = { lane: event.lane, started: performance.now() };
       try {
         await this.handle(event);
         claim.ack.events.push(event.id);
@@ -109,15 +131,65 @@ export class Worker {
         claim.ack.failed.push({ id: event.id, reason: shorten(String(error)) });
         failedLanes.add(event.lane);
       }
+      claim.running = undefined;
+    }
+    return claim.ack.events.length + claim.ack.failed.length;
+  }
+
+  /** Renews the claim, and gives lanes back. One loop does both, because the latter changes the claim's number. */
+  async #keepLease(): Promise<void> {
+    for (let renewed = performance.now(); !this.#ended; await tick()) {
+      const claim = this.#claim;
+      if (!claim) continue;
+      this.#shrinkIfSlow(claim);
+      if ((await this.#shrink(claim)) && secondsSince(renewed) >= Math.min(this.#lease, 30) / 3) {
+        await this.#report(claim, { claim: claim.ack.claim, events: claim.ack.events });
+        renewed = performance.now();
+      }
     }
   }
 
-  async #keepLease(): Promise<void> {
+  /** Warns if the event loop is blocked for so long that no renewal can save the claim. */
+  async #watchLoop(): Promise<void> {
     while (!this.#ended) {
-      const claim = this.#claim;
-      if (claim) await this.#report(claim, { claim: claim.ack.claim, events: claim.ack.events });
-      await sleep((Math.min(this.#lease, 30) * 1000) / 3, undefined, { ref: false });
+      const begin = performance.now();
+      await tick();
+      const silence = secondsSince(begin);
+      if (!this.#claim || silence <= this.#lease) continue;
+      const blocked = `the event loop was blocked for ${silence.toFixed(1)} s`;
+      this.#warn(
+        `${blocked}, which is longer than the lease of ${this.#lease} s, so other workers may repeat events`,
+        "await slow work, or raise leaseSeconds",
+      );
     }
+  }
+
+  #shrinkIfSlow(claim: Claim): void {
+    const { running, shrunk, lanes, ack } = claim;
+    if (!running || shrunk || lanes.size === 1 || secondsSince(running.started) < SLOW) return;
+    claim.shrunk = true;
+    claim.shrinking = { ...structuredClone(ack), keep: [running.lane], member: this.#member };
+  }
+
+  /** Sends the claim's request to give lanes back, if it has one. Returns whether its number is certain. */
+  async #shrink(claim: Claim): Promise<boolean> {
+    if (!claim.shrinking) return true;
+    try {
+      claim.ack.claim = (await this.#send("POST", "/ack", claim.shrinking)).claim;
+    } catch (error) {
+      if (error instanceof Unavailable) {
+        this.#warn("still trying", error);
+        return false;
+      }
+      // Nodes up to 0.11.0 reject the request. The next one runs into any other error again.
+    }
+    claim.shrinking = undefined;
+    return true;
+  }
+
+  async #release(claim: Claim): Promise<void> {
+    await this.#shrink(claim);
+    await this.#report(claim, { ...claim.ack, release: true });
   }
 
   async #report(claim: Claim, ack: object): Promise<void> {
@@ -134,7 +206,7 @@ export class Worker {
     const request = { method, path, ...(body && { body: stringify(body) }), ...options };
     return new Exchange(this.cluster, request).run(({ headers, text }) => {
       for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
-        if (code === "narrowed") console.warn(`oncelog: ${detail}`);
+        if (code === "narrowed" || code === "missing_key") console.warn(`oncelog: ${detail}`);
       }
       return parse(text);
     });
@@ -143,6 +215,15 @@ export class Worker {
   #warn(what: string, error: unknown): void {
     console.warn(`oncelog: ${this.name}: ${what}: ${error}`);
   }
+}
+
+/** Waits without keeping the process from ending. */
+function tick(): Promise<void> {
+  return sleep(TICK * 1000, undefined, { ref: false });
+}
+
+function secondsSince(time: number): number {
+  return (performance.now() - time) / 1000;
 }
 
 function isClaimLost(error: unknown): boolean {

@@ -94,6 +94,8 @@ export interface StoredEvent {
 export interface Delivery extends StoredEvent {
     lane: number;
     attempt: number;
+    /** Whether the event may already have had its effect. `consume` always sets it. */
+    redelivered?: boolean;
 }
 export interface Receipt {
     /** Only a batch has "refused" and "invalid" receipts. */

@@ -326,7 +326,7 @@ func NotTried(err error, pause time.Duration) error {
 
 // Acked is the response to an [Ack].
 type Acked struct {
-	// Claim is the number to use from now on. It only changes if [Ack.Keep] has given lanes back.
+	// Claim is the number for the next ack. It only changes if [Ack.Keep] has given lanes back.
 	Claim uint64
 	// Left is how many events of the claim aren't settled yet. If it's 0, the claim has ended.
 	Left  int

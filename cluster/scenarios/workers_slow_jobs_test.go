@@ -29,13 +29,14 @@ func withJobs(t *testing.T, s oncelog.ConsumerSettings, test func(*testing.T, *j
 	})
 }
 
-// requireOnlyOneLaneWaits checks that job 1 is the only one that holds others up.
+// requireOnlyOneLaneWaits checks that job 1 only holds up its own lane.
 func (q *jobQueue) requireOnlyOneLaneWaits() {
 	q.t.Helper()
 	state := q.state()
 	require.Len(q.t, state.Claims, 1)
 	require.Len(q.t, state.Claims[0].Lanes, 1)
-	require.Less(q.t, int(state.Lag), q.published/8)
+	q.t.Logf("%d of %d jobs are done while one is stuck", q.published-int(state.Lag), q.published)
+	require.LessOrEqual(q.t, int(state.Lag), q.published/10)
 }
 
 func TestASlowJobOnlyDelaysItsOwnLane(t *testing.T) {
@@ -195,6 +196,27 @@ func TestAStopWaitsForAllClaims(t *testing.T) {
 		require.NoError(t, stop())
 		require.Empty(t, q.state().Claims)
 		require.EqualValues(t, 2, q.state().Lag)
+	})
+}
+
+func TestAWorkerThatCannotRunARetryContinuesOnceAnotherHas(t *testing.T) {
+	withJobs(t, oncelog.ConsumerSettings{Lanes: oncelog.MaxLanes, MaxAttempts: 3}, func(t *testing.T, q *jobQueue) {
+		q.publish(2)
+		stuck, finish := stuckAt(t, 1)
+		q.work(direct, func(e client.Delivery) error {
+			if e.ID == 2 {
+				return errors.New("an ordinary failure")
+			}
+			return stuck(e)
+		})
+		time.Sleep(5 * time.Second)
+		require.Equal(t, 1, q.started()[2], "the retry must not run next to job 1")
+		stop := q.work(direct, stuck)
+		q.await("the retry is done", func() bool { return q.state().Lag == 1 })
+		require.NoError(t, stop())
+		q.publish(3)
+		q.await("the first worker continues", func() bool { return q.state().Lag == 1 })
+		finish()
 	})
 }
 

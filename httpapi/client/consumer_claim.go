@@ -56,7 +56,7 @@ type Claim struct {
 	// othersDone is set if the events that are in neither map are done too. Otherwise they are
 	// given back.
 	othersDone bool
-	// unreported has the failures for the next renewal. closed has the lanes in which no more events
+	// unreported has the failures for the next renewal. closed has the lanes where no more events
 	// will be done, because an event has failed or the lane was given back.
 	unreported []oncelog.Failure
 	closed     map[int]bool

@@ -31,8 +31,8 @@ type dispatcher struct {
 	// hasOneClaim is set if the worker never moves a claim to the background.
 	hasOneClaim bool
 
-	// claims has the claims by their names, until their last ack is through. queues has those that
-	// haven't ended, oldest first. front is the queue that isn't in the background, or nil.
+	// claims has the claims by their names, until their last ack is through. queues has the claims
+	// that haven't ended, oldest first. front is the queue that isn't in the background, or nil.
 	claims map[string]*Claim
 	queues []*queue
 	front  *queue
@@ -47,6 +47,8 @@ type dispatcher struct {
 	// isAsking is set during a request for events. Invariant: front is nil then, and only that request
 	// uses the worker's state. isDraining is set if the next request must wait until all claims have ended.
 	isAsking, isDraining bool
+	// drainEnd, unless it's zero, is when the worker asks again even if it still has claims.
+	drainEnd time.Time
 	// stop ends the work. err is the first error that has caused this.
 	stop context.CancelFunc
 	err  error

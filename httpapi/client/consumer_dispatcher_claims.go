@@ -103,8 +103,11 @@ func (d *dispatcher) hasIdleHandler(ctx context.Context, now time.Time) bool {
 	return ctx.Err() == nil && len(d.busy) < d.concurrency && d.isDue(d.resume, now)
 }
 
-// hasRoom reports whether the worker can use a claim in addition to those that it has.
+// hasRoom reports whether the worker can use another claim.
 func (d *dispatcher) hasRoom(ctx context.Context, now time.Time) bool {
+	if !d.drainEnd.IsZero() && d.isDue(d.drainEnd, now) {
+		d.isDraining = false
+	}
 	mustWait := (d.hasOneClaim || d.isDraining) && len(d.claims) > 0
 	return !mustWait && d.hasIdleHandler(ctx, now)
 }
@@ -121,6 +124,7 @@ func (d *dispatcher) acknowledge(ctx context.Context, c *Claim) {
 // ask requests events. If last isn't nil, the request ends that claim, and uses its name.
 func (d *dispatcher) ask(ctx context.Context, last *Claim) {
 	d.isAsking, d.isDraining = true, false
+	d.drainEnd = time.Time{}
 	w := d.worker
 	w.others = slices.Collect(maps.Values(d.claims))
 	if last == nil {
@@ -154,6 +158,7 @@ func (d *dispatcher) receive(r response) {
 	switch {
 	case errors.Is(r.err, errMustDrain):
 		d.isDraining = true
+		d.drainEnd = time.Now().Add(claimPause) // another worker may have taken the event by then
 	case r.err != nil || r.claim == nil:
 		d.err = cmp.Or(d.err, r.err)
 		d.stop()
@@ -165,7 +170,8 @@ func (d *dispatcher) receive(r response) {
 // accept makes a new claim the one in front. If its events can't start, the next step gives them back.
 func (d *dispatcher) accept(c *Claim, now time.Time) {
 	q := newQueue(c, d.worker.letters, now)
-	// A node that is behind or has an earlier version grants such a claim next to others.
+	// A node that is behind or has an earlier version grants such a claim next to others. Each
+	// further request could put the event at risk again, so the worker waits for all its claims.
 	d.isDraining = c.isAlone && len(d.claims) > 0
 	q.isHalted = d.isDraining || now.Before(d.resume)
 	d.claims[c.member] = c

@@ -32,14 +32,16 @@ type memoryConsumer struct {
 	// Their errors become the response, except for errCut, which is an error of the transport.
 	before func(r *http.Request, body string) error
 	after  func(r *http.Request, body, answer string) error
+	// isOlder leaves out of the responses what nodes up to 0.11.0 don't report.
+	isOlder bool
 
 	mu     sync.Mutex
 	events []oncelog.Delivery
 	// settled has the events that are done or that the worker gave up. Tests of dead letters use
 	// one lane per event.
 	settled map[uint64]bool
-	// claim is the number of the last claim. claims has those that accept acks, and holders has the
-	// claim of each lane that isn't free.
+	// claim is the number of the last claim. claims has the claims that accept acks, and holders has
+	// the claim of each lane that isn't free.
 	claim   uint64
 	claims  map[uint64]oncelog.ConsumerClaim
 	holders map[int]uint64
@@ -200,7 +202,10 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 			for _, e := range c.Events {
 				m.holders[e.Lane] = m.claim
 			}
-			c.Claim, c.Lease, c.Alone = m.claim, oncelog.DefaultLease, new(false)
+			c.Claim, c.Lease = m.claim, oncelog.DefaultLease
+			if !m.isOlder {
+				c.Alone = new(false)
+			}
 		}
 		m.mu.Unlock()
 		if c.Claim > 0 || err != nil {

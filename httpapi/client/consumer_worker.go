@@ -30,7 +30,7 @@ const (
 	farewell = 10 * time.Second
 )
 
-// errMustDrain means that a worker should only request events again when its other claims have ended.
+// errMustDrain means that a worker should let its other claims end before it requests events again.
 var errMustDrain = errors.New("the worker must first end its other claims")
 
 // worker requests one claim after the other. Only one goroutine at a time may request events, but

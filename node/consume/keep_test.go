@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -172,5 +174,19 @@ func TestEventsOfALostClaimAreMarked(t *testing.T) {
 			}
 			require.Equal(t, []uint64{1, 2}, marked)
 		})
+	}
+}
+
+// The log that was recovered may have lost the claims of its last moments.
+func TestEventsFromBeforeARecoveryAreMarked(t *testing.T) {
+	t.Parallel()
+	k, old := withThreeLanes(t, 0), uuid.New()
+	k.apply(raft.LogCommand, raftfsm.EncodeOpen(old))
+	k.apply(raft.LogCommand, raftfsm.EncodeOpen(raftfsm.Successor(old, k.FSM.Configuration())))
+	k.publish("a")
+	got := k.claimAs("m", 0)
+	require.Len(t, got.Events, 7)
+	for _, e := range got.Events {
+		require.Equal(t, e.ID <= 6, e.Redelivered, e.ID)
 	}
 }

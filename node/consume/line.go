@@ -33,7 +33,7 @@ type line struct {
 	members map[string]int
 }
 
-// workersExcept returns the workers in line, except those that hold lanes. l may be nil. The caller
+// workersExcept returns the workers in line, except the holders of claims. l may be nil. The caller
 // must hold the keeper's mu.
 func (l *line) workersExcept(holders map[string]int) map[string]bool {
 	workers := make(map[string]bool)

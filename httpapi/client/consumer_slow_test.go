@@ -1,0 +1,86 @@
+package client_test
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+// runFor runs a worker for a minute. Each event takes its length, or no time. runFor returns when each event has
+// started, sorted by the events.
+func runFor(t *testing.T, m *memoryConsumer, lengths map[uint64]time.Duration, options ...client.RunOption) []string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := m.consumer(t)
+	c.Warn = func(err error) { require.ErrorIs(t, err, oncelog.ErrClaimLost) }
+	var did journal
+	start := time.Now()
+	require.NoError(t, c.Run(ctx, func(_ context.Context, e client.Delivery) error {
+		did.add("%d at %s", e.ID, time.Since(start))
+		time.Sleep(lengths[e.ID])
+		return nil
+	}, options...))
+	require.Empty(t, m.open())
+	slices.Sort(did.lines)
+	return did.lines
+}
+
+func TestRunClaimsAgainWhenAHandlerIsIdle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryConsumer(1, 2, 1, 2)
+		started := runFor(t, m, map[uint64]time.Duration{1: 5 * time.Second}, client.BatchSize(2))
+		require.Equal(t, []string{"1 at 0s", "2 at 0s", "3 at 5s", "4 at 25ms"}, started)
+	})
+}
+
+func TestRunContinuesIfAnOlderNodeTakesNoLanesBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, rejections := newMemoryConsumer(1, 2, 3), 0
+		m.before = func(_ *http.Request, body string) error {
+			if !strings.Contains(body, `"keep"`) {
+				return nil
+			}
+			rejections++
+			return oncelog.ErrInvalid
+		}
+		started := runFor(t, m, map[uint64]time.Duration{1: 9 * time.Second, 2: 3 * time.Second}, client.Concurrency(2))
+		require.Equal(t, []string{"1 at 0s", "2 at 0s", "3 at 3s"}, started)
+		require.Equal(t, 1, rejections)
+	})
+}
+
+// An older node grants such an event next to other claims, and doesn't say that it must run alone.
+func TestRunGivesBackARetryThatArrivesNextToOtherEvents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryConsumer(1, 2)
+		m.isOlder = true
+		time.AfterFunc(2*time.Second, func() { m.add(3) })
+		time.AfterFunc(6*time.Second, func() { m.add(4, 5) })
+		started := runFor(t, m, map[uint64]time.Duration{1: 5 * time.Second, 3: 2 * time.Second})
+		require.Equal(t, []string{"1 at 0s", "2 at 0s", "3 at 5s", "4 at 7s", "5 at 7s"}, started)
+	})
+}
+
+// The handler ignores that its claim is lost, and the same worker gets the event again.
+func TestRunNeverHasTwoEventsOfALaneInProgress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryConsumer(1)
+		time.AfterFunc(time.Second/2, m.takeOver)
+		started := runFor(t, m, map[uint64]time.Duration{1: 20 * time.Second})
+		require.Equal(t, []string{"1 at 0s", "1 at 20s"}, started)
+	})
+}

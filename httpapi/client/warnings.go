@@ -36,20 +36,18 @@ func reportWarnings(ctx context.Context, h http.Header) {
 	}
 }
 
-// consumerWarnings has the log message for each warning that a worker's owner must see.
-var consumerWarnings = map[oncelog.WarningCode]string{
-	oncelog.WarnNarrowed:   "a consumer gets fewer events",
-	oncelog.WarnMissingKey: "a consumer's events lack its key",
-}
-
 // loggingWarnings returns a context that logs the warnings about a consumer, unless the caller takes them.
 func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 	if ctx.Value(warningKey{}) != nil {
 		return ctx
 	}
 	return OnWarning(ctx, func(w oncelog.Warning) {
-		if message := consumerWarnings[w.Code]; message != "" {
-			cmp.Or(c.logger, slog.Default()).WarnContext(ctx, message, "detail", w.Detail)
+		logger := cmp.Or(c.logger, slog.Default())
+		if w.Code == oncelog.WarnNarrowed {
+			logger.WarnContext(ctx, "a consumer gets fewer events", "detail", w.Detail)
+		}
+		if w.Code == oncelog.WarnMissingKey {
+			logger.WarnContext(ctx, "a consumer's events lack its key", "detail", w.Detail)
 		}
 	})
 }

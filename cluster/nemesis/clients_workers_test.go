@@ -1,13 +1,17 @@
 package nemesis
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,23 +30,29 @@ const (
 	taskTopic = "task"
 	teamName  = "team"
 	teamSize  = 2
-	taskKeys  = 5
+	taskKeys  = 12
+	taskBatch = 10
 )
 
 var (
 	allTasks     = oncelog.Query{Topics: []string{taskTopic}}
-	teamSettings = oncelog.ConsumerSettings{Topics: allTasks.Topics, Key: "/payload/key", Lanes: 3, Lease: 2 * time.Second}
+	teamSettings = oncelog.ConsumerSettings{Topics: allTasks.Topics, Key: "/payload/key", Lanes: 6, Lease: 2 * time.Second}
 )
 
-// team is a publisher of tasks, and a consumer's workers that sometimes fail or die. Each task must be done at least
-// once, and must not begin before the earlier tasks with its key are done. A live stream must deliver each task once, in
-// order. The workers and the stream use all nodes, and retry. They need a simulated network.
+// team is a publisher of tasks, and a consumer's workers that sometimes fail or die. Some tasks take so long that their
+// workers give the other lanes back. Each task must be done at least once, and must not begin before the earlier tasks
+// with its key are done. A live stream must deliver each task once, in order. The workers and the stream use all nodes,
+// and retry. They need a simulated network.
 type team struct {
 	*asker
 	cluster *cluster.Cluster
 	// streamed has the positions that the stream has delivered. Only read it after stopStream.
 	streamed   []uint64
 	stopStream func()
+	// isFaultless keeps the workers from dying or losing responses, and the tasks from failing.
+	isFaultless bool
+	// givenBack counts the responses to requests that give lanes back, and lost counts the dropped responses.
+	givenBack, lost atomic.Int64
 
 	// guard guards the fields below. begun and done have the first such time of each task, by its position.
 	guard       sync.Mutex
@@ -74,14 +84,22 @@ func (m *team) run(ctx context.Context) {
 	for i := range teamSize {
 		running.Go(func() {
 			for random := m.traffic.asker(m.name + 1 + i).random; ctx.Err() == nil; {
-				life, die := context.WithTimeout(ctx, rig.Between(random, time.Second, 20*time.Second))
-				running.Go(func() { m.work(life) })
+				span, handlers := rig.Between(random, time.Second, 20*time.Second), oneOf(random, 1, 1, 1, 2, 16)
+				if m.isFaultless {
+					span, handlers = time.Hour, i+1
+				}
+				life, die := context.WithTimeout(ctx, span)
+				running.Go(func() { m.work(life, handlers) })
 				<-life.Done()
 				die()
 			}
 		})
 	}
-	for number := 0; sleep.For(ctx, rig.Between(m.random, 0, 500*time.Millisecond)); number++ {
+	for number := 0; ctx.Err() == nil; number++ {
+		// Tasks come in bursts, so that claims have several lanes.
+		if number%taskBatch == 0 && !sleep.For(ctx, rig.Between(m.random, 0, 8*time.Second)) {
+			return
+		}
 		e := rig.Event(taskTopic, strconv.Itoa(number))
 		e.Payload = fmt.Appendf(nil, `{"key":%d}`, m.random.IntN(taskKeys))
 		m.publishOwn(ctx, e)
@@ -92,19 +110,44 @@ func (m *team) run(ctx context.Context) {
 func (m *team) connect(life context.Context) (*client.Client, error) {
 	host := rig.Spec(m.nodes[0]).Hosts(launch.ClientHost)
 	context.AfterFunc(life, host.Kill)
-	return m.cluster.Client(client.WithDialer(host.DialContext), client.WithLogger(slog.New(slog.DiscardHandler)),
+	link := client.WithTransport(func(t *http.Transport) http.RoundTripper { return &forgetfulLink{t, m} })
+	return m.cluster.Client(client.WithDialer(host.DialContext), link, client.WithLogger(slog.New(slog.DiscardHandler)),
 		client.WithTimeout(rig.Patience))
 }
 
+// forgetfulLink loses every other response to a request that gives lanes back. The network's faults rarely hit one.
+type forgetfulLink struct {
+	*http.Transport
+	team *team
+}
+
+func (l *forgetfulLink) RoundTrip(r *http.Request) (*http.Response, error) {
+	var body []byte
+	if r.Body != nil {
+		body, _ = io.ReadAll(r.Body)
+		r = r.Clone(r.Context())
+		r.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	response, err := l.Transport.RoundTrip(r)
+	if err != nil || response.StatusCode != http.StatusOK || !bytes.Contains(body, []byte(`"keep"`)) {
+		return response, err
+	}
+	if l.team.givenBack.Add(1)%2 == 0 || l.team.isFaultless {
+		return response, nil
+	}
+	l.team.lost.Add(1)
+	return nil, errors.Join(io.ErrUnexpectedEOF, response.Body.Close())
+}
+
 // work is the life of one worker.
-func (m *team) work(life context.Context) {
-	err := m.runConsumer(life)
+func (m *team) work(life context.Context, handlers int) {
+	err := m.runConsumer(life, handlers)
 	if life.Err() == nil {
 		m.fault(fmt.Errorf("a worker has ended: %w", err))
 	}
 }
 
-func (m *team) runConsumer(life context.Context) error {
+func (m *team) runConsumer(life context.Context, handlers int) error {
 	log, err := m.connect(life)
 	if err != nil {
 		return err
@@ -114,16 +157,21 @@ func (m *team) runConsumer(life context.Context) error {
 	if err != nil {
 		return err
 	}
-	return consumer.Run(life, func(_ context.Context, d client.Delivery) error { return m.handle(life, d) })
+	handle := func(_ context.Context, d client.Delivery) error { return m.handle(life, d) }
+	return consumer.Run(life, handle, client.Concurrency(handlers), client.BatchSize(taskBatch))
 }
 
 func (m *team) handle(life context.Context, d client.Delivery) error {
 	random := rand.New(rand.NewPCG(d.ID, d.Claim))
 	m.noteFirst(m.begun, d.ID)
-	if !sleep.For(life, rig.Between(random, time.Millisecond, 300*time.Millisecond)) {
+	length := rig.Between(random, time.Millisecond, oneOf(random, 5*time.Millisecond, 300*time.Millisecond))
+	if random.IntN(3) == 0 {
+		length = rig.Between(random, 900*time.Millisecond, oneOf(random, 1200*time.Millisecond, 3*time.Second))
+	}
+	if !sleep.For(life, length) {
 		return life.Err()
 	}
-	if d.Attempt < 3 && random.IntN(10) == 0 {
+	if d.Attempt < 3 && random.IntN(10) == 0 && !m.isFaultless {
 		return errors.New("the task has failed")
 	}
 	m.noteFirst(m.done, d.ID)
@@ -184,7 +232,7 @@ func (m *team) drain(t *testing.T, c *cluster.Cluster) {
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer stop()
-	working.Go(func() { m.work(life) })
+	working.Go(func() { m.work(life, oncelog.DefaultLanes) })
 	testenv.Eventually(t, func() bool {
 		state, err := c.Alive()[0].Client().ConsumerState(t.Context(), teamName)
 		return err == nil && state.Lag == 0

@@ -76,6 +76,8 @@ func (w *workload) clientStates() counts {
 		"a read finds events removed by age": w.aging.removed,
 		"a retry's key has expired":          w.shipper.tooOld,
 		"a worker repeats an event":          w.team.repeated,
+		"a worker gives lanes back":          int(w.team.givenBack.Load()),
+		"a worker misses its claim's number": int(w.team.lost.Load()),
 		"a rebuilt balance is read":          w.wallets.rebuiltReads,
 		"a refund's outcome is unknown":      int(w.refunds.unknown.Load()),
 		"a query uses the index":             w.lookups.compared,

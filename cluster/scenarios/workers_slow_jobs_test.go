@@ -162,6 +162,9 @@ func TestAllClaimsOfAWorkerShareItsPause(t *testing.T) {
 			if e.ID == 1 {
 				time.Sleep(3 * time.Second)
 			}
+			if e.ID == 61 {
+				time.Sleep(100 * time.Millisecond) // the worker is asking for other jobs by then
+			}
 			if e.ID == 61 && refusedAt.CompareAndSwap(nil, new(time.Now())) {
 				return oncelog.NotTried(errors.New("429"), pause)
 			}

@@ -59,17 +59,25 @@ func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 		plain := &oncelog.Ack{Claim: a.Claim, Events: a.Events, Failed: a.Failed}
 		acked, err = c.consumer.client.ack(ctx, c.consumer.Name, plain, nil)
 	}
-	if err == nil {
-		c.confirm(a, acked.Claim)
+	if err != nil {
+		return acked, err
 	}
-	return acked, err
+	// The report left a lane open. But if a failed event is gone, as after an erasure, the node ends the whole claim.
+	if acked.Left == 0 && len(a.Failed)+len(a.Keep) > 0 {
+		return acked, oncelog.ErrClaimLost
+	}
+	c.confirm(a, acked.Claim)
+	return acked, nil
 }
 
 // confirm records that the cluster has accepted a report, and responded with the claim's number.
 func (c *Claim) confirm(a *oncelog.Ack, number uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unreported = c.unreported[len(a.Failed):]
+	// A request to give lanes back can repeat the failures of the renewal before it.
+	c.unreported = slices.DeleteFunc(c.unreported, func(f oncelog.Failure) bool {
+		return slices.ContainsFunc(a.Failed, func(reported oncelog.Failure) bool { return reported.ID == f.ID })
+	})
 	if len(a.Keep) == 0 {
 		return
 	}

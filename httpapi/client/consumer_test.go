@@ -34,6 +34,8 @@ type memoryConsumer struct {
 	after  func(r *http.Request, body, answer string) error
 	// isOlder leaves out of the responses what nodes up to 0.11.0 don't report.
 	isOlder bool
+	// losesFailedEvents makes an ack with a failure report the end of its claim, as if that event had been erased.
+	losesFailedEvents bool
 
 	mu     sync.Mutex
 	events []oncelog.Delivery
@@ -156,7 +158,11 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		if err := m.settle(&ack); err != nil {
 			return nil, err
 		}
-		return wire.AppendAcked(nil, &oncelog.Acked{Claim: m.keep(&ack), Left: 1, Lease: oncelog.DefaultLease})
+		acked := oncelog.Acked{Claim: m.keep(&ack), Left: 1, Lease: oncelog.DefaultLease}
+		if m.losesFailedEvents && len(ack.Failed) > 0 {
+			acked.Left = 0
+		}
+		return wire.AppendAcked(nil, &acked)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

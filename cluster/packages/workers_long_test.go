@@ -3,6 +3,8 @@
 package packages
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -52,14 +54,19 @@ func (s *scene) gaveLanesBack() (n int) {
 	return n
 }
 
+func givesLanesBack(r *http.Request) bool {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return bytes.Contains(body, []byte(`"keep"`))
+}
+
 // The lease is an hour, so the second worker only gets the lanes that the first one gives back. The first
 // response to that is lost.
 func TestAStuckWorkerOnlyKeepsItsOwnLane(t *testing.T) {
 	each(t, func(s *scene) {
 		const count = 200
 		s.fill(numbered(0, count)...)
-		isAck := func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/ack") }
-		s.front.set(when(isAck, first(1, lose)))
+		s.front.set(when(givesLanesBack, first(1, lose)))
 		stuck := s.worker(s.log, with{"lease_seconds": 3600, "key": "/payload/n"})
 		slow := s.stickInWideClaim(stuck)
 		s.await("the other lanes are free", func() bool { return len(s.consumer().Claims[0].Lanes) == 1 })

@@ -217,18 +217,24 @@ class Worker:
         if request is None:
             return True
         call = Request(self._nodes, "POST", self._path + "/ack", encode(request))
+        number = claim.number
         try:
-            claim.number = await call.run(lambda response: int(loads(response.content)["claim"]))
+            number = await call.run(lambda response: int(loads(response.content)["claim"]))
         except Unavailable as error:
             logger.warning("%s: still trying: %s", self._name, error)
             return False
         except Error:
             pass  # Nodes up to 0.11.0 reject the request. The next one runs into any other error again.
-        claim.shrinking = None
+        with claim.lock:
+            # Both loops can send the request. A late response may already be about the worker's next claim.
+            if claim.shrinking is not None:
+                claim.number = number
+                claim.shrinking = None
         return True
 
     async def _release(self, claim: _Claim) -> None:
-        await self._shrink(claim)
+        if not await self._shrink(claim):
+            logger.warning("%s: the last events may be redelivered", self._name)
         await self._report(claim, {**claim.ack(), "release": True})
 
     async def _report(self, claim: _Claim, ack: dict[str, Any]) -> None:

@@ -175,7 +175,9 @@ export class Worker {
   async #shrink(claim: Claim): Promise<boolean> {
     if (!claim.shrinking) return true;
     try {
-      claim.ack.claim = (await this.#send("POST", "/ack", claim.shrinking)).claim;
+      const acked = await this.#send("POST", "/ack", claim.shrinking);
+      // Both loops can send the request. A late response may already be about the worker's next claim.
+      if (claim.shrinking) claim.ack.claim = acked.claim;
     } catch (error) {
       if (error instanceof Unavailable) {
         this.#warn("still trying", error);
@@ -188,7 +190,7 @@ export class Worker {
   }
 
   async #release(claim: Claim): Promise<void> {
-    await this.#shrink(claim);
+    if (!(await this.#shrink(claim))) this.#warn("the last events may be redelivered", "no node has responded");
     await this.#report(claim, { ...claim.ack, release: true });
   }
 

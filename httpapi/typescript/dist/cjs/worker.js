@@ -174,7 +174,10 @@ class Worker {
         if (!claim.shrinking)
             return true;
         try {
-            claim.ack.claim = (await this.#send("POST", "/ack", claim.shrinking)).claim;
+            const acked = await this.#send("POST", "/ack", claim.shrinking);
+            // Both loops can send the request. A late response may already be about the worker's next claim.
+            if (claim.shrinking)
+                claim.ack.claim = acked.claim;
         }
         catch (error) {
             if (error instanceof errors_js_1.Unavailable) {
@@ -187,7 +190,8 @@ class Worker {
         return true;
     }
     async #release(claim) {
-        await this.#shrink(claim);
+        if (!(await this.#shrink(claim)))
+            this.#warn("the last events may be redelivered", "no node has responded");
         await this.#report(claim, { ...claim.ack, release: true });
     }
     async #report(claim, ack) {

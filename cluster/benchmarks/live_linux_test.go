@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,7 +156,8 @@ func fillLiveLog(b *testing.B, s *subject) liveLog {
 	return liveLog{s, w.most}
 }
 
-// turn reads for a turn. The writes begin a little earlier, and continue until the last read is complete.
+// turn reads for a turn. A page that ran out of time doesn't count. The writes begin a little earlier,
+// and continue until the last read is complete.
 func (l liveLog) turn(b *testing.B, writes liveWrites, reads liveReads) turnResult {
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
@@ -166,7 +168,15 @@ func (l liveLog) turn(b *testing.B, writes liveWrites, reads liveReads) turnResu
 		return err
 	})
 	sleep.For(ctx, turnLength(b)/20)
-	reading := l.connected(reads.readers, 1, func(c *bareConn) error { return reads.read(l, c) })
+	var late atomic.Int64
+	reading := l.connected(reads.readers, 1, func(c *bareConn) error {
+		err := reads.read(l, c)
+		if errors.Is(err, errShortPage) {
+			late.Add(1)
+			return nil
+		}
+		return err
+	})
 	if reads.readers > 0 {
 		reading.runFor(b, turnLength(b))
 	} else {
@@ -175,7 +185,7 @@ func (l liveLog) turn(b *testing.B, writes liveWrites, reads liveReads) turnResu
 	stop()
 	require.NoError(b, writing.Wait())
 	if reads.readers > 0 {
-		result["reads/s"] = reading.rate()
+		result["reads/s"] = reading.rate() * (1 - float64(late.Load())/float64(reading.count.Load()))
 	}
 	if writes.name != "idle" {
 		result["unindexed"] = l.unindexed(b)

@@ -12,6 +12,9 @@ const (
 	// loadPeriod is about how far back the load looks. One slow entry changes it little, but a bulk load shows within
 	// a tenth of a second.
 	loadPeriod = 500 * time.Millisecond
+	// longestGap is how long the load stays valid without a new measurement. It outlasts the pause between two rounds of
+	// the index's builder.
+	longestGap = 5 * time.Second
 	// coresPerLoad converts the load into cores. Applying is a small part of a write, next to HTTP, Raft and
 	// compactions. The factor fits a flood of single events, for which that part is the smallest. With half of it, a total
 	// on two cores would cost such a flood half of its speed.
@@ -50,7 +53,7 @@ func (d *demand) measure(now time.Time, elapsed time.Duration) {
 	d.load += weight * (latest - d.load)
 	d.lastBusy = busy
 	// After a long time without reads, the average could be that of a bulk load that has ended.
-	if elapsed > 2*loadPeriod {
+	if elapsed > longestGap {
 		d.load = 0
 	}
 }

@@ -54,7 +54,7 @@ func (p *pacer) begin(ctx context.Context) error {
 	return nil
 }
 
-// pause gives up the small turn, if the read has one.
+// pause ends the small turn, if the read has one.
 func (p *pacer) pause() {
 	if p.expiry == nil {
 		return

@@ -13,7 +13,7 @@ const (
 	// mostMappedBytes limits the mapped files of a process. They take no memory beyond the system's cache, but
 	// they count toward the process's resident size.
 	mostMappedBytes = 1 << 30
-	// MappedRounds is how many rounds apart all files are unmapped, which makes room for those that are still in use.
+	// MappedRounds is how many rounds apart all files are unmapped, which makes room for the files that are still in use.
 	MappedRounds = 60
 )
 

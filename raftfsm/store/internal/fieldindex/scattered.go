@@ -56,6 +56,8 @@ func (r *ScatteredReader) ReadAt(p []byte, offset int64) (n int, err error) {
 }
 
 // isCached reports whether some bytes are mapped, and can be read without the disk.
+//
+//nolint:forbidigo // the clock only decides how the same bytes are read
 func (r *ScatteredReader) isCached(offset, bytes int) bool {
 	first, last := offset/pageBytes, (offset+max(bytes, 1)-1)/pageBytes
 	if offset < 0 || last-first >= windowPages {

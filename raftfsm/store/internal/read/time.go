@@ -186,7 +186,7 @@ type timeSearch struct {
 	examined sortKey
 	credit   int
 	paused   bool
-	// prefersTimeIndex means that a [candidateSearch] has given up. It stays set for the query's later searches.
+	// prefersTimeIndex means that a [candidateSearch] has fallen back to that index. It stays set for the query's later searches.
 	prefersTimeIndex bool
 }
 

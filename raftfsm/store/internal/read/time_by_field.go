@@ -35,6 +35,8 @@ type candidateSearch struct {
 }
 
 // searchByField runs a search that has just begun. After errPrefersTimeIndex, what it has found is incomplete.
+//
+//nolint:forbidigo // the clock only decides which index a query uses
 func (l *Log) searchByField(ctx context.Context, search *timeSearch, pace view.Pace) error {
 	c := candidateSearch{search: search, index: l.indexer.Live(), current: search.plan}
 	c.current.scan = nil
@@ -89,7 +91,7 @@ func (c *candidateSearch) listParts() error {
 		return errPrefersTimeIndex
 	}
 	slices.SortFunc(c.parts, func(a, b fieldindex.Part) int { return c.leastKey(&a).compare(c.leastKey(&b)) })
-	// These must be read completely. They come last, so that a large customer's search gives up before that.
+	// These must be read completely. They come last, so that a large customer's search falls back before that.
 	c.parts = append(c.parts, uncovered...)
 	return nil
 }

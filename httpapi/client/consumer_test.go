@@ -155,6 +155,9 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
+		if number := m.replacementOf(&ack); number > 0 {
+			return wire.AppendAcked(nil, &oncelog.Acked{Claim: number, Left: 1, Lease: oncelog.DefaultLease})
+		}
 		if err := m.settle(&ack); err != nil {
 			return nil, err
 		}
@@ -255,6 +258,17 @@ func (m *memoryConsumer) settle(a *oncelog.Ack) error {
 	})
 	m.wake()
 	return nil
+}
+
+// replacementOf returns the new number of a claim whose request to give lanes back is repeated, or 0. The caller must
+// hold mu.
+func (m *memoryConsumer) replacementOf(a *oncelog.Ack) uint64 {
+	for number, claim := range m.claims {
+		if len(a.Keep) > 0 && claim.Member == a.Member && number > a.Claim {
+			return number
+		}
+	}
+	return 0
 }
 
 // keep gives back the lanes that an ack doesn't keep, and returns the claim's number. The caller must

@@ -69,6 +69,7 @@ func coresUsed(t *testing.T, c *cores, builds bool, kinds ...readers) []float64 
 	for builds && c.builder.run(ctx, stepOf(len(kinds))) == nil {
 	}
 	running.Wait()
+	synctest.Wait() // for turns that have just expired
 	var used []float64
 	for i := range steps {
 		used = append(used, float64(steps[i].Load())*float64(testStep)/float64(measured))
@@ -210,6 +211,7 @@ func TestAReadThatWaitsForTheDiskLetsTheNextOneBegin(t *testing.T) {
 		require.Equal(t, longestSmallTurn, time.Since(start))
 		stuck.pause()
 		next.pause()
+		synctest.Wait()
 		require.Zero(t, c.small.turns)
 	})
 }

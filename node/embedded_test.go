@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -250,4 +251,26 @@ func TestACrashFlushesNothingAndLosesNothing(t *testing.T) {
 	record, err := n.Event(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, "a", record.EventID)
+}
+
+func TestAMalformedPayloadIsInvalid(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n, log := embed(t, testNode(t, "alone"))
+		e := someEvent("a")
+		e.Payload = []byte(`{"tea":`)
+		ctx, batch := t.Context(), []oncelog.Event{someEvent("b"), e}
+		for _, err := range []error{
+			errorOf(n.Publish(ctx, e)), errorOf(n.PublishBatch(ctx, batch)),
+			errorOf(log.Publish(ctx, e)), errorOf(log.PublishBatch(ctx, batch)),
+		} {
+			require.ErrorIs(t, err, oncelog.ErrInvalid)
+			invalid, ok := errors.AsType[*oncelog.ValidationError](err)
+			require.True(t, ok)
+			require.Equal(t, "/payload", invalid.Fields[0].Pointer)
+			require.ErrorIs(t, err, wire.ErrNotJSON)
+			require.ErrorAs(t, err, new(*wire.SyntaxError))
+			require.Equal(t, http.StatusBadRequest, wire.ProblemOf(err).Status)
+		}
+	})
 }

@@ -20,7 +20,7 @@ func AppendEvent(dst []byte, e *oncelog.Event) ([]byte, error) {
 	dst = append(dst, `,"payload":`...)
 	dst, err := appendPayload(dst, e.Payload)
 	if err != nil {
-		return dst[:start], err
+		return dst[:start], asInvalidEvent(err)
 	}
 	return append(appendLimits(dst, e.Limits), '}'), nil
 }

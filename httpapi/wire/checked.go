@@ -7,12 +7,13 @@ import (
 )
 
 // Checked returns a Go program's event as the log stores it: without white space between the tokens
-// of its payload. It returns the same errors as [Decoder.Event].
+// of its payload. It returns the same errors as [Decoder.Event], and a [*SyntaxError] also matches
+// [*oncelog.ValidationError].
 func Checked(e oncelog.Event) (oncelog.Event, error) {
 	if len(e.Payload) > 0 { // Validate reports a missing payload
 		payload, err := CompactPayload(e.Payload)
 		if err != nil {
-			return e, err
+			return e, asInvalidEvent(err)
 		}
 		e.Payload = payload
 	}

@@ -55,3 +55,20 @@ func payloadError(err error) error {
 func payloadInvalid(detail string) error {
 	return &oncelog.ValidationError{Fields: []oncelog.FieldError{{Pointer: "/payload", Detail: detail}}}
 }
+
+// asInvalidEvent makes a syntax error in the payload of a Go program's event match [oncelog.ErrInvalid] too. A
+// caller that only checks for that error would otherwise take its own mistake for an outage.
+func asInvalidEvent(err error) error {
+	if !errors.Is(err, ErrNotJSON) {
+		return err
+	}
+	return &malformedPayloadError{err}
+}
+
+type malformedPayloadError struct{ syntax error }
+
+func (e *malformedPayloadError) Error() string { return e.syntax.Error() }
+
+func (e *malformedPayloadError) Unwrap() []error {
+	return []error{e.syntax, payloadInvalid("is " + e.syntax.Error())}
+}

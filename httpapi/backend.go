@@ -26,6 +26,8 @@ type backend interface {
 type nodeCalls interface {
 	// RefundAs makes a valid refund. If mayRead returns an error for an affected meter, it fails with that error.
 	RefundAs(ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error) (oncelog.RefundReceipt, error)
+	// Epoch returns a text that changes with the log's id, and with each erasure that this node has applied.
+	Epoch() string
 }
 
 // onNode returns h, which may use s.node. For another program's backend, it returns a handler that responds with 404.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strconv"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/pin"
@@ -57,4 +58,17 @@ func (s *Server) checkPlace(h http.Header, p params, at pin.Place, newest uint64
 		return lineage.AheadError(newest, at.Read)
 	}
 	return nil
+}
+
+// tellEpoch serves "Prefer: epoch", for a client that keeps a state computed from events. Such a state is outdated
+// once the epoch changes, and current once it has reached the newest event.
+//
+// Call it after the node has caught up, and before it reads the events. The epoch then includes every acknowledged
+// erasure, and never the erasure of an event in the response.
+func (s *Server) tellEpoch(h http.Header, r *http.Request, newest uint64) {
+	if s.node == nil || !prefers(r.Header, "epoch") {
+		return
+	}
+	h["Oncelog-Epoch"] = []string{s.node.Epoch()}
+	h["Oncelog-Newest"] = []string{strconv.FormatUint(newest, 10)}
 }

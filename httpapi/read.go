@@ -161,6 +161,7 @@ func (s *Server) locate(
 	if err != nil {
 		return 0, err
 	}
+	s.tellEpoch(h, r, newest)
 	err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
 	return max(newest, q.After), err
 }

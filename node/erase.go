@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/oncelog/oncelog"
@@ -46,6 +48,18 @@ func (s service) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, e
 		return id, nil
 	}
 	return 0, fmt.Errorf("%w: no erased event has this topic and event_id", oncelog.ErrNotFound)
+}
+
+// Epoch serves "Prefer: epoch".
+func (s service) Epoch() string {
+	erasures := s.group.FSM.Erasures()
+	// An erasure of what retention has removed names no events, so only its time shows it.
+	var last int64
+	if len(erasures.Recent) > 0 {
+		last = erasures.Recent[0].At.UnixNano()
+	}
+	sum := sha256.Sum256(fmt.Appendln(nil, s.group.FSM.Cluster(), erasures.Count, last))
+	return hex.EncodeToString(sum[:12])
 }
 
 // positionOf returns the position at which an event was stored, or 0.

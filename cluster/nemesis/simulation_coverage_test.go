@@ -82,6 +82,7 @@ func (w *workload) clientStates() counts {
 		"a refund's outcome is unknown":      int(w.refunds.unknown.Load()),
 		"a query uses the index":             w.lookups.compared,
 		"a total uses columns":               w.reports.covered,
+		"a view starts over":                 w.viewing.rebuilt,
 		"a restore is compared":              w.restores.compared,
 	}
 }

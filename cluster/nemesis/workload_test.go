@@ -42,6 +42,7 @@ type workload struct {
 	aging      *aging
 	refunds    *refunds
 	team       *team
+	viewing    *viewing
 	restores   *restores
 	// notices is nil unless the meters have thresholds.
 	notices *history.Notices
@@ -59,6 +60,7 @@ func newWorkload(t *testing.T, tr *traffic, c *cluster.Cluster, dir string, note
 	w.aging = &aging{asker: tr.asker(w.shipper.name + 1 + loaders)}
 	w.refunds = &refunds{asker: tr.asker(w.aging.name + 1)}
 	w.team = &team{asker: tr.asker(w.refunds.name + 1 + refunders), cluster: c}
+	w.viewing = &viewing{traffic: tr, firstName: w.team.name + 1, secrets: w.secrets}
 	w.restores = &restores{workload: w, random: rand.New(rand.NewPCG(tr.seed, 3))}
 	t.Cleanup(func() { w.keepHistory(t) })
 	return w
@@ -99,6 +101,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},
 		{name: "refunds", start: w.refunds.start, run: w.refunds.run, finish: w.refunds.finish, check: w.refunds.requireRefundedOnce},
+		{name: "views", needs: []string{"erasures"}, start: w.viewing.start, run: w.viewing.run, check: w.viewing.requireWhole},
 	}
 }
 

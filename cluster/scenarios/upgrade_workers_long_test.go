@@ -39,7 +39,23 @@ func TestWorkersOfTwoVersionsFormOneTeam(t *testing.T) {
 			restartWith(t, c, this, n)
 		}
 		workInMixedTeam(t, q, earlier)
+		requireViewOfJobs(t, q, upgraded != nil)
 	}
+}
+
+// requireViewOfJobs requires that a view works as soon as one node is upgraded, and names the upgrade before that.
+func requireViewOfJobs(t *testing.T, q *jobQueue, isUpgraded bool) {
+	t.Helper()
+	log, err := q.cluster.Client()
+	require.NoError(t, err)
+	defer log.Close()
+	view := client.NewView(log, oncelog.Query{}, func(count *int, _ oncelog.Record) { *count++ })
+	err = view.Read(t.Context(), func(count *int) { require.Equal(t, q.published, *count) })
+	if isUpgraded {
+		require.NoError(t, err)
+		return
+	}
+	require.ErrorContains(t, err, "can't serve views")
 }
 
 func workInMixedTeam(t *testing.T, q *jobQueue, earlier string) {

@@ -13,6 +13,7 @@
 //   - [Client.Publish] stores an event once, however often you publish it.
 //   - [Client.Events] reads the events that match a query.
 //   - [Client.Follow] reads them, and then waits for new ones.
+//   - [NewView] keeps a state in memory that is computed from them, and is current at each read.
 //   - [Client.Aggregate] counts them, and sums their fields.
 //   - [Client.Consumer] returns a consumer, whose position the cluster keeps. [Consumer.Run] passes its events to a
 //     function. Any number of processes can share them.

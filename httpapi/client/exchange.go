@@ -67,6 +67,10 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil && ctx.Err() == nil && !isVerdict(err) {
 		c.rotation.doubt(t, time.Now())
 	}
+	if err == nil && r.asksForEpoch && res.Header.Get(epochHeader) == "" {
+		_ = res.Body.Close()
+		return nil, &outdatedError{t, "serve views, because it sends no header " + epochHeader, errors.ErrUnsupported}
+	}
 	return res, err
 }
 
@@ -371,6 +375,9 @@ func (x *exchange) request(t *target, r request) (*http.Request, error) {
 	}
 	if r.isUrgent {
 		req.Header["Prefer"] = []string{"urgent"}
+	}
+	if r.asksForEpoch {
+		req.Header["Prefer"] = []string{"epoch"}
 	}
 	if r.accept != "" {
 		req.Header["Accept"] = []string{r.accept}

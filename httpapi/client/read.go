@@ -114,6 +114,8 @@ type eventReader struct {
 	omitsLimit bool
 	// continues is set if a page has ended early or timed out, and the query needs another request.
 	continues bool
+	// skipsReview is set if the query has had its warnings. A node leaves them out if the log is a parameter.
+	skipsReview bool
 	// responded is set once a node has accepted the query.
 	responded bool
 	// retryAfter is how long the node asked the client to wait before its next request.
@@ -180,7 +182,11 @@ func (r *eventReader) path() string {
 	if r.omitsLimit {
 		q.Limit = 0
 	}
-	return pathOf(&q, r.consistency)
+	parameters := wire.QueryParameters(&q, r.consistency)
+	if r.skipsReview && q.Log != "" {
+		parameters.Set("log", q.Log)
+	}
+	return withParameters("/events", parameters)
 }
 
 // mayBeLatePage reports whether err may mean that a page timed out before the node had found its time range.

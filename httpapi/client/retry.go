@@ -40,6 +40,8 @@ type request struct {
 	searches bool
 	// staysWithNode is set if no other node can continue the response once it has begun.
 	staysWithNode bool
+	// asksForEpoch is set for the requests of a [View].
+	asksForEpoch bool
 	// reviewed is set if the response's header may have warnings, see [OnWarning].
 	reviewed bool
 	// events is the number of events that the request publishes, or of holds that it places.

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// View keeps a state in memory that is computed from events. It's safe for concurrent use. It only works during
+// [View.Read], so it has no goroutine, and needs no Close.
+type View[S any] struct {
+	client *Client
+	query  oncelog.Query
+	apply  func(*S, oncelog.Record)
+	// begun counts the catch-ups that have begun, and strides the requests that they have completed.
+	begun, strides atomic.Uint64
+
+	// turn is the lock for the fields below. The wait for a mutex would ignore the context, and stop the time
+	// inside synctest.Test.
+	turn chan struct{}
+	// finished is the number of the last catch-up if it has succeeded, and 0 otherwise.
+	finished uint64
+	// state is nil if the view must start over.
+	state *S
+	// rest selects the events that state lacks.
+	rest oncelog.Query
+	// epoch is the log's epoch from when state began, or "" before the first response.
+	epoch string
+}
+
+// NewView returns a view of the events that match q, which must have no Order, Limit, After or Before.
+//
+// The state begins as the zero S, and apply adds each event to it once, in the order of the log. The view starts
+// over with a new zero S after an erasure, a restore or a panic in apply, and if retention has removed events that
+// it hasn't read yet. So apply must change nothing but the state.
+//
+// A view starts with the events that retention has left. If the state needs all events, as a sum does, set q.Whole
+// to 1. Read then fails with an [oncelog.ErrTrimmed] instead of showing a state that lacks some.
+//
+// A view has these limits:
+//   - Any erasure rebuilds every view, whatever its topics are. That takes 1 to 2 µs per event.
+//   - Erased events stay in the view's memory until its next Read.
+//   - The state keeps events that retention removes later, so a view that started earlier can show more.
+func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.Record)) *View[S] {
+	return &View[S]{client: c, query: q, apply: apply, turn: make(chan struct{}, 1)}
+}
+
+// Read calls read with a state that has every matching event that any node had acknowledged before the call, and
+// no event that was erased before it. If Read can't make sure of that, for example without a majority, it returns an
+// error instead. The next call continues where this one has stopped. Concurrent calls share their requests.
+//
+// Unless ctx has a deadline, Read takes as long as it keeps loading events. It needs a node of version 0.12.0 or
+// later, and fails with an [errors.ErrUnsupported] if there is none.
+//
+// Only one read or apply runs at a time, so read should copy what it needs, and return. It must not change or keep
+// the state, or call Read. With a nil read, Read only catches up.
+func (v *View[S]) Read(ctx context.Context, read func(state *S)) error {
+	if q := &v.query; q.Order != oncelog.ByID || q.Limit != 0 || q.After != 0 || q.Before != 0 {
+		return fmt.Errorf("%w: a view's query must have no Order, Limit, After or Before", oncelog.ErrInvalidQuery)
+	}
+	earlier := v.begun.Load() // These catch-ups may lack the caller's own event.
+	if err := v.takeTurn(ctx); err != nil {
+		return err
+	}
+	defer func() { <-v.turn }()
+	if v.finished <= earlier {
+		number := v.begun.Add(1)
+		v.finished = 0 // A catch-up that starts over and then fails leaves half a state.
+		if err := v.catchUp(ctx); err != nil {
+			return err
+		}
+		v.finished = number
+	}
+	if read != nil {
+		read(v.state)
+	}
+	return nil
+}
+
+// takeTurn locks the view. The client's time limit starts again while another call keeps loading events.
+func (v *View[S]) takeTurn(ctx context.Context) error {
+	for {
+		strides := v.strides.Load()
+		waiting, cancel := v.client.limit(ctx, request{}, time.Now())
+		select {
+		case v.turn <- struct{}{}:
+			cancel()
+			return nil
+		case <-waiting.Done():
+			cancel()
+		}
+		if ctx.Err() != nil || v.strides.Load() == strides {
+			return &noAnswerError{fmt.Errorf("the view is catching up: %w", ended(waiting)), oncelog.ErrUnavailable}
+		}
+	}
+}
+
+// goal is the log as of a catch-up's first response. Later events and erasures don't change it, so they can't keep
+// a catch-up from ending. The next one notices them.
+type goal struct {
+	// epoch is "" before the first response.
+	epoch  string
+	newest uint64
+}
+
+// errNewEpoch means that the state may have events that the log no longer has.
+var errNewEpoch = errors.New("the log has a new epoch")
+
+// catchUp brings the state up to date.
+func (v *View[S]) catchUp(ctx context.Context) (err error) {
+	// Retention can also overtake a new state. The limit is for a gap that stays, as with Whole.
+	const attempts = 3
+	for range attempts {
+		if v.state == nil {
+			v.state, v.rest, v.epoch = new(S), v.query, ""
+		}
+		err = v.load(ctx)
+		isOutdated := errors.Is(err, errNewEpoch) || errors.Is(err, oncelog.ErrCursorAhead) || errors.Is(err, oncelog.ErrTrimmed)
+		if !isOutdated {
+			return err
+		}
+		v.state = nil
+	}
+	return err
+}
+
+// load applies the events that the state lacks.
+func (v *View[S]) load(ctx context.Context) error {
+	var g goal
+	for {
+		if err := v.loadStride(ctx, &g); err != nil {
+			return err
+		}
+		v.strides.Add(1)
+		if v.rest.After >= g.newest {
+			return nil
+		}
+	}
+}
+
+const (
+	// viewStride is how many positions one request covers. Without it, calls with short deadlines would never
+	// get past a long run of events that don't match.
+	viewStride = 1 << 16
+
+	// "Prefer: epoch" adds these headers to a response.
+	epochHeader  = "Oncelog-Epoch"
+	newestHeader = "Oncelog-Newest"
+)
+
+// loadStride applies the events of the next positions.
+func (v *View[S]) loadStride(ctx context.Context, g *goal) error {
+	continues := v.rest.After > 0
+	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, skipsReview: continues}
+	last := max(r.query.After, r.query.Whole) + viewStride
+	r.query.Before = last + 1
+	get := request{accept: "application/json", searches: r.query.IsFiltered() || isRangeByID(&r.query), asksForEpoch: true}
+	err := r.read(ctx, get, func(ctx context.Context, res *http.Response, stream *lines) error {
+		newest, err := strconv.ParseUint(res.Header.Get(newestHeader), 10, 64)
+		if err != nil {
+			return fmt.Errorf("client: %w: its %s: %w", wire.ErrAnswer, newestHeader, err)
+		}
+		if err := v.aim(g, res.Header.Get(epochHeader), newest); err != nil {
+			return err
+		}
+		if err := r.takeArray(ctx, res, stream); err != nil {
+			return err
+		}
+		// The view also passes the events that don't match, so that no node examines them again.
+		r.query.After = min(last, newest)
+		return nil
+	})
+	v.rest = r.query
+	return err
+}
+
+// aim sets the goal, unless an earlier response has. It returns errNewEpoch if the state is from another epoch.
+func (v *View[S]) aim(g *goal, epoch string, newest uint64) error {
+	if g.epoch != "" {
+		g.newest = min(g.newest, newest) // A restore may have shortened the log since.
+		return nil
+	}
+	if v.epoch != "" && v.epoch != epoch {
+		return errNewEpoch
+	}
+	*g = goal{epoch, newest}
+	v.epoch = epoch
+	return nil
+}
+
+// add applies an event.
+func (v *View[S]) add(r oncelog.Record, _ error) (more bool) {
+	state := v.state
+	v.state = nil // If apply panics, and a caller such as net/http recovers, the state may have half of the event.
+	v.apply(state, r)
+	v.state = state
+	return true
+}

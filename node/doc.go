@@ -1,12 +1,20 @@
-// Package node runs one node of a cluster. It starts the parts in its subpackages, connects them,
-// and provides the methods that a program or the HTTP API calls.
+// Package node runs one node of a cluster, for example inside each replica of your own service.
 //
-// [New] opens the data directory and starts to take part in the cluster. [Node.Run] runs the node
-// until its context ends, or until a failure forces it to stop.
+// [Serve] starts a node, runs your service with it, and stops both in the right order:
 //
-// To embed a node in your program, wait for it with [Node.WaitReady], and use it through [Node.Client].
-// [Node.Handler] and [Node.Collector] add it to your own HTTP server and metrics. The guide docs/go.md
-// has a whole example.
+//	err := node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error {
+//		log, err := n.Client()
+//		…
+//	})
+//
+// A service only needs these methods:
+//   - [Node.Client] publishes and reads events, and runs views and workers.
+//   - [Node.Ready] and [Node.WaitReady] report when the node can serve.
+//   - [Node.Collector] adds the node's metrics to your registry.
+//   - [Node.Handler] adds the HTTP API and the web page to your own server.
+//
+// The guide docs/embedding.md has a whole example. To start and stop a node yourself, use [New], [Node.Run]
+// and [Node.Close].
 //
 // Guarantees:
 //   - When [Node.Publish] returns no error, a quorum has the events on disk.

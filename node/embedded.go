@@ -40,7 +40,12 @@ func (n *Node) WaitReady(ctx context.Context) error {
 func (n *Node) Client(options ...client.Option) (*client.Client, error) {
 	// The client never looks up this host. It's a name that the API accepts, and that may receive a token.
 	targets := []string{"http://localhost"}
-	return client.New(targets, append([]client.Option{client.WithDialer(n.api.DialLocal)}, options...)...)
+	defaults := []client.Option{client.WithDialer(n.api.DialLocal)}
+	// A worker's panic would end one replica after another, until the majority is gone.
+	if n.servicePhase.Load() != noService {
+		defaults = append(defaults, client.WithRecovery())
+	}
+	return client.New(targets, append(defaults, options...)...)
 }
 
 // Handler returns the HTTP API and the web page, for your own server. To serve them under a path, use

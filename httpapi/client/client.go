@@ -63,6 +63,8 @@ type settings struct {
 	timeout    time.Duration
 	hasTimeout bool
 	conflicts  bool
+	// recovers is set by WithRecovery.
+	recovers bool
 	// logger can be nil.
 	logger    *slog.Logger
 	token     string
@@ -125,6 +127,10 @@ func WithConflictErrors() Option { return func(s *settings) { s.conflicts = true
 // and responds again (info), and each retry (debug). Workers log there what would otherwise go to
 // [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l } }
+
+// WithRecovery makes [Consumer.Run] and [Consumer.RunDead] survive a panic in a handler. They log it with its stack,
+// and treat it as a failed attempt. The clients of a node that node.Serve has started already have this option.
+func WithRecovery() Option { return func(s *settings) { s.recovers = true } }
 
 // WithPatience sets how long a node may be silent, neither receiving nor sending data, before the
 // client tries the next node. The default is 12 s, or half of the time that the call has left if

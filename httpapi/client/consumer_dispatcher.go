@@ -168,9 +168,7 @@ func (d *dispatcher) start(ctx context.Context, q *queue, now time.Time) {
 	}
 }
 
-// begin handles an event on its own goroutine. A panic there ends the program, as it should. The
-// cluster then redelivers the events of the worker's claims one by one, to find out which event causes
-// the panic.
+// begin handles an event on its own goroutine.
 func (d *dispatcher) begin(q *queue, e *Delivery, now time.Time) {
 	d.busy[e.Lane] = q
 	q.running++
@@ -178,8 +176,22 @@ func (d *dispatcher) begin(q *queue, e *Delivery, now time.Time) {
 	go func() {
 		o := outcome{q, e, errGone}
 		defer func() { d.outcomes <- o }()
-		o.err = d.handle(q.claim.ctx, *e)
+		o.err = d.call(q.claim.ctx, e)
 	}()
+}
+
+// call calls the handler. Without [WithRecovery], a panic ends the program. The cluster then redelivers
+// the events of the worker's claims one by one, to find out which event causes the panic.
+func (d *dispatcher) call(ctx context.Context, e *Delivery) (err error) {
+	if !d.worker.client.recovers {
+		return d.handle(ctx, *e)
+	}
+	defer func() {
+		if value := recover(); value != nil {
+			err = d.worker.reportPanic(e, value)
+		}
+	}()
+	return d.handle(ctx, *e)
 }
 
 // errGone is the error of a handler that ended its goroutine, as t.FailNow does.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -52,6 +53,14 @@ func (w *worker) warn(err error) {
 		return
 	}
 	w.logger().Warn("a worker continues after an error", "consumer", w.Name, "error", err)
+}
+
+// reportPanic logs a handler's panic, and returns the attempt's error. Call it before the stack is unwound.
+func (w *worker) reportPanic(e *Delivery, value any) error {
+	w.logger().Error("a handler has panicked", "consumer", w.Name, "id", e.ID, "topic", e.Topic, "event_id", e.EventID,
+		"panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+	// The value isn't wrapped, because an error such as oncelog.NotTried would keep the attempt from counting.
+	return fmt.Errorf("panic: %v", value)
 }
 
 // warnOfRetries reports a request that failed and is retried, but at most once a minute, because a

@@ -63,6 +63,9 @@ func OnFailure(f func(Delivery, error)) RunOption { return func(s *runSettings) 
 //
 // If ctx has ended and handle returns the error of ctx, Run gives the event back too.
 //
+// A panic in handle ends the program, and the event is redelivered when its lease ends. With [WithRecovery], and
+// on the clients of a node that node.Serve has started, Run logs the panic with its stack, and the attempt has failed.
+//
 // The context of handle doesn't end with ctx. It ends if another worker takes over the events, with
 // [oncelog.ErrClaimLost] as its cause. Run then continues with other events.
 func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Delivery) error, options ...RunOption) error {

@@ -116,6 +116,8 @@ type Status struct {
 	Backup *archive.Report `json:"backup,omitempty"`
 	// Lineage means that the node's API accepts a log's id in addition to a position.
 	Lineage bool `json:"lineage"`
+	// Service is the phase of the service that node.Serve runs, or 0 without one. Earlier versions omit it.
+	Service int32 `json:"service,omitzero"`
 	// These two would belong in Vitals, which must stay comparable. Earlier versions omit them.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`

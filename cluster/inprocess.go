@@ -40,25 +40,40 @@ func (o Options) startInProcess(s launch.Spec) (*nodeRun, error) {
 	if o.Configure != nil {
 		o.Configure(&s.Config)
 	}
-	n, err := node.New(s.Config)
-	if err != nil {
-		return nil, errors.Join(err, log.Close())
+	if s.Embed == nil {
+		s.Embed = startWithoutService
 	}
 	ctx, stop := context.WithCancel(context.Background())
+	n, err := s.Embed(ctx, s.Config)
+	if err != nil {
+		stop()
+		return nil, errors.Join(err, log.Close())
+	}
 	run := newNodeRun()
 	run.signal = func(s syscall.Signal) error {
 		switch s {
 		case syscall.SIGTERM:
 			stop()
 		case crashSignal:
-			// A crash takes a moment, in which nobody must hear from the node. Run returns the same error.
+			// A crash takes a moment, in which nobody must hear from the node.
 			disconnect()
-			go func() { _ = n.Crash() }()
+			go n.Crash()
 		default:
 			return fmt.Errorf("a node in this process: %w", errors.ErrUnsupported)
 		}
 		return nil
 	}
-	go func() { run.end(errors.Join(n.Run(ctx), log.Close())) }()
+	go func() { run.end(errors.Join(n.Wait(), log.Close())) }()
 	return run, nil
+}
+
+func startWithoutService(ctx context.Context, config node.Config) (launch.Embedded, error) {
+	n, err := node.New(config)
+	if err != nil {
+		return launch.Embedded{}, err
+	}
+	return launch.Embedded{
+		Wait:  func() error { return n.Run(ctx) },
+		Crash: func() { _ = n.Crash() }, // Run returns the same error.
+	}, nil
 }

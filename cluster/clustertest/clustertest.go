@@ -35,6 +35,8 @@ type Cluster struct {
 	isolated map[*Node]bool
 	// clock is nil without [WithClock].
 	clock *node.TestClock
+	// services is nil without [WithService].
+	services *services
 }
 
 // Start starts a cluster in this process, and returns when all nodes are ready. Inside synctest.Test, the nodes
@@ -60,12 +62,14 @@ func Start(t testing.TB, options ...Option) *Cluster {
 		c.startOnLoopback(o)
 	}
 	t.Cleanup(c.checkAtEnd)
+	t.Cleanup(c.endServices)
 	return c
 }
 
-func (c *Cluster) start(nodes *cluster.Cluster) {
+func (c *Cluster) start(nodes *cluster.Cluster, listen listenFunc) {
 	c.t.Helper()
 	c.nodes = nodes
+	c.addServices(listen)
 	c.t.Cleanup(c.close)
 	c.must(nodes.Start(c.ctx))
 }

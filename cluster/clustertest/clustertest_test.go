@@ -185,12 +185,20 @@ type recorder struct {
 	output   strings.Builder
 	failed   bool
 	cleanups []func()
+	// reported gets a value after each call of Errorf.
+	reported chan struct{}
 }
 
 func (r *recorder) Cleanup(f func())                { r.cleanups = append(r.cleanups, f) }
 func (r *recorder) Failed() bool                    { return r.failed }
 func (r *recorder) Logf(format string, args ...any) { fmt.Fprintf(&r.output, format+"\n", args...) }
 func (r *recorder) Fatal(args ...any)               { r.Fatalf("%s", fmt.Sprint(args...)) }
+
+func (r *recorder) Errorf(format string, args ...any) {
+	r.Logf(format, args...)
+	r.failed = true
+	r.reported <- struct{}{}
+}
 
 func (r *recorder) Fatalf(format string, args ...any) {
 	r.Logf(format, args...)
@@ -200,7 +208,7 @@ func (r *recorder) Fatalf(format string, args ...any) {
 
 // outputOf runs a test with its cleanups.
 func outputOf(t testing.TB, test func(testing.TB)) string {
-	r := &recorder{TB: t}
+	r := &recorder{TB: t, reported: make(chan struct{}, 10)}
 	var step sync.WaitGroup
 	step.Go(func() { test(r) })
 	step.Wait()

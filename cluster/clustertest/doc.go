@@ -14,6 +14,8 @@
 // Each cluster has its own directory and loopback ports, so tests can use t.Parallel. One test binary can
 // run about 60 clusters of three nodes at the same time.
 //
+// [WithService] tests a service that embeds its nodes: each replica starts, stops and crashes with its node.
+//
 // [WithClock] starts the cluster at a date, and [Cluster.Advance] lets days or months pass in a moment.
 //
 // Inside [testing/synctest.Test], the cluster runs on virtual time, so time.Sleep(10 * time.Minute) lets a hold of ten

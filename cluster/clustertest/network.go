@@ -36,7 +36,7 @@ func (c *Cluster) startInMemory(o cluster.Options) {
 	c.t.Helper()
 	nodes := simulated.New(c.t, 0, o)
 	c.network = nodes
-	c.start(nodes.Cluster)
+	c.start(nodes.Cluster, nodes.Network.Host("services").Listen)
 }
 
 func (c *Cluster) startOnLoopback(o cluster.Options) {
@@ -44,7 +44,7 @@ func (c *Cluster) startOnLoopback(o cluster.Options) {
 	o.Links = true
 	nodes, err := cluster.NewInProcess(o)
 	c.must(err)
-	c.start(nodes)
+	c.start(nodes, new(net.ListenConfig).Listen)
 	links, err := nodes.Links(c.ctx)
 	c.must(err)
 	c.network = &loopback{Links: links}

@@ -18,6 +18,7 @@ type settings struct {
 	slowHandover bool
 	start        *time.Time
 	changes      []func(*node.Config)
+	service      serviceFunc
 }
 
 // WithNodes sets the number of nodes, 1 to 7. The default is 3.

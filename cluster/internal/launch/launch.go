@@ -3,6 +3,7 @@
 package launch
 
 import (
+	"context"
 	"os"
 	"slices"
 	"strconv"
@@ -25,6 +26,16 @@ type Spec struct {
 	Pprof string
 	// Hosts is the network of the node and its clients, or nil for the system's.
 	Hosts Hosts
+	// Embed, if set, starts a node in this process together with a service. Both stop when ctx ends.
+	Embed func(ctx context.Context, config node.Config) (Embedded, error)
+}
+
+// Embedded is a node that runs in this process.
+type Embedded struct {
+	// Wait returns when the node has ended, with the error of [node.Node.Run].
+	Wait func() error
+	// Crash ends the node as [node.Node.Crash] does.
+	Crash func()
 }
 
 // ListenAddrs returns all addresses that the node and its proxy listen on. Unused ones are "".

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,11 +24,13 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	t.Parallel()
 	guide := readFile(t, repository, "docs/go.md") + readFile(t, repository, "docs/testing.md")
 	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
-	require.Len(t, code, 6)
+	require.Len(t, code, 7)
 	newClient, service, trialTest, tests, holdTest := code[0], code[1], code[2], code[3]+code[5], code[4]
 	require.Equal(t, readFile(t, repository, "docs/examples/billing/trial_test.go"), trialTest)
 	commands := codeBlocks(guide, "sh")
-	getClient, runShop, getClustertest := commands[0], commands[1], commands[3]
+	getClient := commands[0]
+	getClustertest := commands[slices.IndexFunc(commands, func(c string) bool { return strings.Contains(c, "testify") })]
+	embedding := readFile(t, repository, "docs/embedding.md")
 	// Offline, Go can't look up the latest version.
 	version := regexp.MustCompile(`testify (v\S+)`).FindStringSubmatch(readFile(t, repository, "go.mod"))[1]
 	getClustertest = strings.Replace(getClustertest, "testify/require", "testify/require@"+version, 1)
@@ -54,10 +57,42 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	})
 
 	// The shop's own test runs its replicas. With -help, it only checks the flags.
-	t.Run("an embedded node", func(t *testing.T) {
-		require.Contains(t, newModule(t).run("i=1; "+strings.TrimSpace(runShop)+" -help"), "-gossip")
+	t.Run("the shop", func(t *testing.T) {
+		runShop := strings.TrimSpace(codeBlocks(embedding, "sh")[0])
+		require.Contains(t, newModule(t).run("i=1; "+runShop+" -help"), "-gossip")
+	})
+
+	t.Run("an embedded cluster", func(t *testing.T) {
+		m := newModule(t)
+		m.write("poll_test.go", embeddingImports+strings.Join(codeBlocks(embedding, "go"), "\n")+`
+			func Example() {
+				ctx := context.Background()
+				config := node.Config{DataDir: "data", RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", DisableHTTP: true}
+				order, _ := oncelog.NewEvent("order", "{}")
+				`+code[6]+`
+				fmt.Println(err)
+				// Output:
+				// orders: 1
+				// <nil>
+			}`)
+		output := m.run("go get github.com/oncelog/oncelog/cluster/clustertest; go test -vet=off -v")
+		require.Equal(t, 2, strings.Count(output, "--- PASS"))
 	})
 }
+
+// embeddingImports is what an editor would add to the code of docs/embedding.md.
+const embeddingImports = `package poll
+	import (
+		"context"; "errors"; "fmt"; "io"; "log/slog"; "net"; "net/http"; "os/signal"; "syscall"; "testing"; "testing/synctest"; "time"
+
+		"golang.org/x/sync/errgroup"
+
+		"github.com/oncelog/oncelog"
+		"github.com/oncelog/oncelog/cluster/clustertest"
+		"github.com/oncelog/oncelog/httpapi/client"
+		"github.com/oncelog/oncelog/node"
+	)
+`
 
 // module is a user's module, which gets oncelog from this repository and its dependencies from Go's cache.
 type module struct {

@@ -1,77 +1,53 @@
-// Embedded is a shop whose three replicas each contain a node, and share the work of writing invoices.
+// Embedded is a shop whose three replicas each contain a node. Each replica takes and shows orders, and they share
+// the work of confirming them by mail.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
-	"log"
-	"net/http"
+	"log/slog"
+	"net"
+	"os"
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node"
 )
 
 func main() {
-	config := node.Config{BootstrapExpect: 3, DisableHTTP: true}
+	logMail := func(ctx context.Context, order oncelog.Event) error {
+		slog.InfoContext(ctx, "a real shop would send a mail now", "order", order.EventID)
+		return nil
+	}
+	if err := run(shop{mail: logMail, log: slog.Default()}); err != nil {
+		slog.Error("the replica has failed", "error", err)
+		os.Exit(1)
+	}
+}
+
+// run runs one replica until it gets a signal.
+func run(s shop) error {
+	config := node.Config{BootstrapExpect: 3, Logger: s.log}
 	flag.StringVar(&config.Name, "name", "n1", "name of this replica")
 	flag.StringVar(&config.DataDir, "dir", "shop/n1", "directory for its data")
 	flag.StringVar(&config.RaftAddr, "raft", "127.0.0.1:7101", "its Raft address")
 	flag.StringVar(&config.GossipAddr, "gossip", "127.0.0.1:7201", "its gossip address")
+	flag.StringVar(&config.HTTPAddr, "api", "", "address for oncelog's own API and web page; none by default")
+	flag.StringVar(&config.Security.SecretFile, "secret-file", "", "the cluster's secret, for replicas on several machines")
 	join := flag.String("join", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203", "all gossip addresses")
 	addr := flag.String("http", "127.0.0.1:8101", "the shop's own address")
 	flag.Parse()
 	config.Join = strings.Split(*join, ",")
+	config.DisableHTTP = config.HTTPAddr == ""
 
-	n, err := node.New(config)
-	if err != nil {
-		log.Fatal(err)
-	}
-	go func() { _ = n.Run(context.Background()) }() // After a failure, Run closes the node, which ends the worker.
-	err = serve(n, *addr)
-	if errors.Is(err, context.Canceled) || errors.Is(err, http.ErrServerClosed) { // a signal
-		err = nil
-	}
-	if err := errors.Join(err, n.Close()); err != nil { // The node stops last, because the worker needs it.
-		log.Fatal(err)
-	}
-}
-
-func serve(n *node.Node, addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	log.Print("waiting for the other replicas")
-	if err := n.WaitReady(ctx); err != nil {
-		return err
-	}
-	events, err := n.Client()
+	context.AfterFunc(ctx, stop) // A second signal ends the program immediately.
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", *addr)
 	if err != nil {
 		return err
 	}
-	orders, err := events.Consumer(ctx, "invoicing", oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 5 * time.Second})
-	if err != nil {
-		return err
-	}
-	// After a crash, an order may be redelivered. Its invoice has the same event_id, so it's stored once.
-	writeInvoice := func(ctx context.Context, order client.Delivery) error {
-		invoice := order.Event
-		invoice.Topic = "invoice"
-		_, err := events.Publish(ctx, invoice)
-		return err
-	}
-
-	http.Handle("/oncelog/", http.StripPrefix("/oncelog", n.Handler()))
-	server := &http.Server{Addr: addr, ReadHeaderTimeout: 10 * time.Second}
-	group, ctx := errgroup.WithContext(ctx)
-	context.AfterFunc(ctx, func() { _ = server.Close() })
-	group.Go(func() error { return orders.Run(ctx, writeInvoice) })
-	group.Go(server.ListenAndServe)
-	return group.Wait()
+	return node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error { return s.serve(ctx, n, l) })
 }

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node"
+)
+
+// timeout limits each of the shop's requests.
+const timeout = 5 * time.Second
+
+// shop has what the replicas need from the outside, so that a test can replace it.
+type shop struct {
+	// mail confirms an order. After a crash, it may get the same order again.
+	mail func(ctx context.Context, order oncelog.Event) error
+	log  *slog.Logger
+}
+
+// serve runs one replica until ctx ends. Tests pass it to clustertest.WithService.
+func (s shop) serve(ctx context.Context, n *node.Node, l net.Listener) error {
+	events, err := n.Client(client.WithLogger(s.log))
+	if err != nil {
+		return err
+	}
+	defer events.Close()
+	server := &http.Server{Handler: newRoutes(n, events), ReadTimeout: timeout}
+
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.confirmOrders(ctx, events) })
+	group.Go(func() error { return server.Serve(l) })
+	group.Go(func() error {
+		<-ctx.Done()
+		return server.Shutdown(context.WithoutCancel(ctx)) // Each request has its own time limit.
+	})
+	return group.Wait()
+}
+
+// confirmOrders is this replica's worker. When ctx ends, it finishes the orders in progress.
+func (s shop) confirmOrders(ctx context.Context, events *client.Client) error {
+	settings := oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 5 * time.Second, MaxAttempts: 10}
+	team, err := events.Consumer(ctx, "mail", settings)
+	// Without a majority, the call gives up after a minute. The other replicas may take longer to start.
+	for client.Retryable(err) && ctx.Err() == nil {
+		s.log.WarnContext(ctx, "waiting for the other replicas", "error", err)
+		team, err = events.Consumer(ctx, "mail", settings)
+	}
+	if err != nil {
+		return err
+	}
+	return team.Run(ctx, func(ctx context.Context, order client.Delivery) error {
+		if err := s.mail(ctx, order.Event); err != nil {
+			return err
+		}
+		// This event has the order's event_id, so it's stored once, even if the order is redelivered.
+		confirmed := order.Event
+		confirmed.Topic, confirmed.Payload = "confirmed", []byte("{}")
+		_, err := events.Publish(ctx, confirmed)
+		return err
+	})
+}

@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
-// simClients publish events to a world, and check each receipt against the earlier ones.
+// simClients publish events to a world, read some of them back, and check each response against the earlier ones.
 type simClients struct {
 	w       *world
 	payload []byte
@@ -56,9 +56,15 @@ func (c *simClients) run(ctx context.Context, client int, random *rand.Rand) {
 		if random.IntN(10) == 0 { // the cluster must still recognize old events
 			batch = random.IntN(next + 1)
 		}
-		err := c.publish(ctx, pick(random, c.w.machines...), fmt.Sprint("client ", client, ", batch ", batch))
-		if err == nil && batch == next {
+		name := fmt.Sprint("client ", client, ", batch ", batch)
+		if err := c.publish(ctx, pick(random, c.w.machines...), name); err != nil {
+			continue
+		}
+		if batch == next {
 			next++
+		}
+		if random.IntN(3) == 0 {
+			c.read(ctx, pick(random, c.w.machines...), name+" b")
 		}
 	}
 }
@@ -86,6 +92,26 @@ func (c *simClients) publish(ctx context.Context, m *machine, batch string) erro
 		c.acknowledge(r)
 	}
 	return err
+}
+
+// read looks up an acknowledged event. The node may fail, but must not miss it.
+func (c *simClients) read(ctx context.Context, m *machine, id string) {
+	n := m.node.Load()
+	if n == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	r, err := n.EventByKey(ctx, oncelog.Key{Topic: someEvent(id).Topic, EventID: id})
+	if m.node.Load() != n { // the response never left the machine
+		return
+	}
+	assert.NotErrorIs(c.w.t, err, oncelog.ErrNotFound, "%s lacks %q", m, id)
+	if err == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		assert.Equal(c.w.t, c.positions[id], r.ID, "%s has moved %q", m, id)
+	}
 }
 
 func (c *simClients) acknowledge(r oncelog.Receipt) {

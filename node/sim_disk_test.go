@@ -35,6 +35,12 @@ type simDisk struct {
 
 	// syncTime is the duration of a sync in nanoseconds, and syncing counts the syncs in progress.
 	syncTime, syncing atomic.Int64
+	// readTime is the duration of a read from a table.
+	readTime atomic.Int64
+	// freezes makes the disk stand still for the first second of every three.
+	freezes atomic.Bool
+	// hasOutliers makes one sync in fifty slow, even while the disk is healthy.
+	hasOutliers bool
 	// free is the free space that the disk reports. If it's 0, the Raft log can't grow.
 	free atomic.Uint64
 	// flushes keeps the store from writing new tables.
@@ -48,6 +54,7 @@ type simDisk struct {
 
 const (
 	healthySync = 2 * time.Millisecond
+	outlierSync = 30 * time.Millisecond
 	ampleSpace  = 1 << 40
 )
 
@@ -69,6 +76,8 @@ func newSimDisk(t *testing.T, dir string, reached *tally) *simDisk {
 // repair makes the disk fast, and gives it plenty of space.
 func (d *simDisk) repair() {
 	d.syncTime.Store(int64(healthySync))
+	d.readTime.Store(0)
+	d.freezes.Store(false)
 	d.free.Store(ampleSpace)
 	d.flushes.open()
 }
@@ -82,7 +91,7 @@ func (d *simDisk) afterPowerLoss(random *rand.Rand) *simDisk {
 	after := &simDisk{
 		tables:  d.tables.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * random.IntN(3), RNG: random}),
 		journal: d.journal.AfterPowerLoss(random), reached: d.reached,
-		entries: slices.Clone(d.entries), values: maps.Clone(d.values),
+		entries: slices.Clone(d.entries), values: maps.Clone(d.values), hasOutliers: d.hasOutliers,
 	}
 	after.repair()
 	return after
@@ -117,6 +126,8 @@ func (d *simDisk) beforeJournalStep(step string) error {
 // would stop the virtual time as soon as a copy waits for that mutex.
 func (d *simDisk) beforeTableStep(op errorfs.Op) error {
 	switch {
+	case op.Kind == errorfs.OpFileReadAt && isTable(op):
+		d.read()
 	case op.Kind != errorfs.OpCreate || !isTable(op):
 	case strings.Contains(op.Path, "incoming-"):
 		d.sync()
@@ -129,7 +140,20 @@ func (d *simDisk) beforeTableStep(op errorfs.Op) error {
 func (d *simDisk) sync() {
 	d.syncing.Add(1)
 	defer d.syncing.Add(-1)
+	if intoCycle := time.Duration(time.Now().UnixNano()) % (3 * time.Second); d.freezes.Load() {
+		time.Sleep(time.Second - intoCycle)
+	}
+	if d.hasOutliers && rand.IntN(50) == 0 {
+		time.Sleep(outlierSync)
+	}
 	time.Sleep(time.Duration(d.syncTime.Load()))
+}
+
+func (d *simDisk) read() {
+	if each := time.Duration(d.readTime.Load()); each > 0 {
+		d.reached.add(slowRead)
+		time.Sleep(each)
+	}
 }
 
 // simLog is the raft.db of a simDisk. The real file stays empty, and is only closed.

@@ -21,6 +21,9 @@ var simFaults = []simFault{
 	{"power loss after an election", (*world).losePowerAfterElection, anyShape},
 	{"power loss during a copy", (*world).losePowerDuringCopy, makesCopies},
 	{"slow disk", (*world).slowDownDisk, anyShape},
+	{"all disks slow", (*world).slowDownAllDisks, hasPeers},
+	{"freezing disk", (*world).freezeDisk, anyShape},
+	{"slow reads", (*world).slowDownReads, getsNoCopies},
 	{"stalled flushes", (*world).stallFlushes, makesNoCopies},
 	{"stalled flushes of a deposed leader", (*world).deposeStalledLeader, splitsRequests},
 	{"nearly full disk", (*world).useUpReserve, anyShape},
@@ -34,6 +37,7 @@ func anyShape(shape) bool         { return true }
 func hasPeers(s shape) bool       { return s.nodes > 1 }
 func makesCopies(s shape) bool    { return hasPeers(s) && s.trailingBytes < longTrail }
 func makesNoCopies(s shape) bool  { return hasPeers(s) && !makesCopies(s) }
+func getsNoCopies(s shape) bool   { return !makesCopies(s) }
 func splitsRequests(s shape) bool { return makesNoCopies(s) && s.payloadBytes == largeBytes }
 
 // upTo returns a positive duration of at most limit.
@@ -101,6 +105,34 @@ func (w *world) slowDownDisk() {
 	each := pick(w.random, 20*time.Millisecond, 100*time.Millisecond, 500*time.Millisecond)
 	w.tell("each sync of %s takes %s", m, each)
 	m.disk.syncTime.Store(int64(each))
+}
+
+// slowDownAllDisks gives each disk its own speed, so that no node is flawless.
+func (w *world) slowDownAllDisks() {
+	for _, m := range w.machines {
+		each := upTo(w.random, 60*time.Millisecond)
+		w.tell("each sync of %s takes %s", m, each)
+		m.disk.syncTime.Store(int64(each))
+	}
+}
+
+func (w *world) freezeDisk() {
+	m := w.victims(1)[0]
+	w.tell("the disk of %s freezes for 1s in every 3s", m)
+	m.disk.freezes.Store(true)
+}
+
+// slowDownReads first restarts its victims, whose caches would otherwise have everything. The store reads under a mutex,
+// which would stop the virtual time as soon as a copy waits for it.
+func (w *world) slowDownReads() {
+	victims := w.victims(1 + w.random.IntN(w.nodes))
+	each := pick(w.random, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond)
+	w.tell("%v restart, and each of their reads takes %s", victims, each)
+	w.cutPower(victims...)
+	w.powerOn(victims...)
+	for _, m := range victims {
+		m.disk.readTime.Store(int64(each))
+	}
 }
 
 // stallFlushes keeps a node from truncating its Raft log, so that it soon makes its leader wait.

@@ -62,6 +62,7 @@ func drawShape(seed uint64) shape {
 		disableJournal: random.IntN(4) == 0,
 		trailingBytes:  pick[int64](random, 1, longTrail),
 		catchUpBytes:   pick[int64](random, -1, 1<<30),
+		hasOutliers:    random.IntN(2) == 0,
 	}
 	s.snapshotBytes = min(int64(s.payloadBytes)*pick[int64](random, 4, 20)+8<<10, 2*largeBytes)
 	return s
@@ -85,12 +86,13 @@ const (
 	appliedRetry    = "a retried event had been stored"
 	rejectedEvent   = "a nearly full disk rejected an event"
 	stoppedNode     = "a full disk stopped a node"
+	slowRead        = "a table was read from a slow disk"
 	absentMinority  = "a majority recovered without the other nodes"
 )
 
 var rareStates = []string{
 	tornRecord, lostNewLeader, interruptedCopy, installedCopy, truncatedLog, replacedTail,
-	appliedRetry, rejectedEvent, stoppedNode, absentMinority,
+	appliedRetry, rejectedEvent, stoppedNode, slowRead, absentMinority,
 }
 
 // tally counts what has happened in all seeds.

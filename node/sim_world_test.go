@@ -45,7 +45,7 @@ type world struct {
 type shape struct {
 	nodes, payloadBytes                        int
 	snapshotBytes, trailingBytes, catchUpBytes int64
-	disableJournal                             bool
+	disableJournal, hasOutliers                bool
 }
 
 // machine runs one node.
@@ -74,7 +74,9 @@ func newWorld(t *testing.T, seed uint64, s shape, reached *tally) *world {
 	t.Cleanup(w.explainFailure)
 	for i := range s.nodes {
 		c := w.configOf(i)
-		w.machines = append(w.machines, &machine{config: c, disk: newSimDisk(t, c.DataDir, reached)})
+		disk := newSimDisk(t, c.DataDir, reached)
+		disk.hasOutliers = s.hasOutliers
+		w.machines = append(w.machines, &machine{config: c, disk: disk})
 	}
 	t.Cleanup(func() { w.cutPower(w.machines...) })
 	w.powerOn(w.machines...)

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [simulate, chaos, fuzz, vulncheck, test-releases, race-all]
+        target: [simulate, simulate-bugs, chaos, fuzz, vulncheck, test-releases, race-all]
         include:
           - { target: simulate, arguments: MINUTES=60 }
           # strace attaches to running nodes to make their disks slow or fail.
@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
       - run: chown -R root:root .
       - run: .ci/install
-        if: matrix.target != 'simulate' && matrix.target != 'fuzz' && matrix.target != 'vulncheck'
+        if: matrix.target != 'simulate' && matrix.target != 'simulate-bugs' && matrix.target != 'fuzz' && matrix.target != 'vulncheck'
       - run: make ${{ matrix.target }} ${{ matrix.arguments }}
       - name: Keep the nodes' output and data, or the input that failed
         if: failure() && (matrix.target == 'simulate' || matrix.target == 'chaos' || matrix.target == 'fuzz')

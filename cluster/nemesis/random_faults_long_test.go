@@ -135,7 +135,7 @@ func (ch *chaos) useFeatures(t *testing.T) {
 	if ch.seed/2%2 == 0 {
 		ch.restores.useBucket(t)
 	}
-	ch.use(t, "erasures", "limits", "holds", "balances", "notices", "index", "columns", "rates", "keys", "bulk", "backups", "views")
+	ch.use(t, "erasures", "limits", "holds", "balances", "notices", "index", "columns", "rates", "keys", "bulk", "backups", "meters", "views")
 }
 
 // nodeEnded records a failure, unless a fault was supposed to end the node.

@@ -53,6 +53,8 @@ var (
 		{"replace", (*simulation).replace, (*simulation).mayReplace},
 		{"handover", (*simulation).handOver, isRunning},
 		{"handover, then isolate", (*simulation).handOverAndIsolate, isRunning},
+		{"split the leader off", (*simulation).splitLeader, nil},
+		{"fall behind", (*simulation).fallBehind, nil},
 		{"interrupt a copy", (*simulation).interruptCopy, (*simulation).mayNeedCopy},
 	}
 	foundingFaults = append([]simulatedFault{crashFault}, networkFaults...)
@@ -223,6 +225,32 @@ func (s *simulation) handOver(n *cluster.Node) {
 func (s *simulation) handOverAndIsolate(n *cluster.Node) {
 	s.handOver(n)
 	s.isolate(n)
+}
+
+// splitLeader leaves the leader a minority, and makes the majority's election begin early. So for a moment, there are
+// two leaders that each have followers.
+func (s *simulation) splitLeader(*cluster.Node) {
+	s.heal()
+	leader := s.leader()
+	s.split(leader)
+	for _, other := range s.others(leader) {
+		if s.silenced[[2]*cluster.Node{leader, other}] {
+			s.nodes.Network.Reset(leader.Name(), other.Name())
+		}
+	}
+	s.pause(2 * time.Second)
+}
+
+// fallBehind lets a node miss so much that it may need a copy. It keeps running, with everything that it has in memory.
+func (s *simulation) fallBehind(n *cluster.Node) {
+	s.heal()
+	s.isolate(n)
+	for range 5 {
+		s.burst()
+		s.pause(2 * time.Second)
+	}
+	s.reset(n) // or the entries that are stuck in its connections would arrive
+	s.healNetwork()
 }
 
 // replace starts a node with an empty directory, as a new member.

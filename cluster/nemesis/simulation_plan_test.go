@@ -53,7 +53,7 @@ func plainPlan(t *testing.T, features ...string) plan {
 // worstFaults has the fault that threatens a feature most. Chance alone would rarely bring the two together.
 var worstFaults = map[string]string{
 	"retention": "all clocks jump", "keys": "wrong clock", "rates": "wrong clock", "holds": "handover", "backups": "replace",
-	"refunds": "replies to clients lost",
+	"refunds": "replies to clients lost", "meters": "fall behind", "balances": "fall behind", "columns": "fall behind",
 }
 
 func randomPlan(seed uint64) plan {
@@ -65,7 +65,7 @@ func randomPlan(seed uint64) plan {
 		mixesSettings: random.IntN(3) == 0,
 	}
 	p.size.pause = oneOf(random, 2*time.Second, 6*time.Second, 12*time.Second)
-	// Neighboring seeds have different main features, so that about a dozen seeds have them all.
+	// Neighboring seeds have different main features, so that a short run has them all.
 	all := new(workload).allFeatures()
 	turn, place := seed/uint64(len(all)), seed%uint64(len(all))
 	main := all[place]
@@ -74,6 +74,10 @@ func randomPlan(seed uint64) plan {
 		if f.name != main.name {
 			p.features = append(p.features, f.name)
 		}
+	}
+	// This feature costs almost nothing, because it has no clients of its own.
+	if !slices.Contains(p.features, "meters") && random.IntN(2) == 0 {
+		p.features = append(p.features, "meters")
 	}
 	possible := slices.Concat(nodeFaults, networkFaults, clusterFaults)
 	if p.nodes == 1 {

@@ -90,12 +90,19 @@ func (s *simulation) newClient() *asker {
 	return &asker{traffic: s.traffic, name: testsOwn, random: rand.New(rand.NewPCG(s.random.Uint64(), 0))}
 }
 
-// burst starts a few requests, and doesn't wait for them.
+// burst starts a few requests, and doesn't wait for them. One is a batch whose client waits through a failover, so that
+// it gets the outcomes of the node's own retry.
 func (s *simulation) burst() {
-	for range 4 {
+	for range 3 {
 		a := s.newClient()
 		s.requests.Go(func() { a.ask(s.t.Context()) })
 	}
+	patient := s.newClient()
+	s.requests.Go(func() {
+		ctx, cancel := context.WithTimeout(s.t.Context(), slices.Max(patient.patiences))
+		defer cancel()
+		patient.publish(ctx, patient.node(), 2+patient.random.IntN(6))
+	})
 }
 
 // readAfterElections publishes an event at each new leader, and then reads at all nodes. A former leader only believes

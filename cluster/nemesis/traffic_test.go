@@ -228,6 +228,10 @@ func (a *asker) compose(n *cluster.Node, size int, variants ...byte) ([]history.
 	for i := range events {
 		ops[i] = a.begin(n, history.AskPublish)
 		ops[i].Key, ops[i].Payload = a.key(), variants[a.random.IntN(len(variants))]
+		// A client that joins its callers' events sends a retry next to its original.
+		if i > 0 && a.random.IntN(4) == 0 {
+			ops[i].Key = ops[a.random.IntN(i)].Key
+		}
 		events[i] = rig.Event(ops[i].Key.Topic, ops[i].Key.EventID)
 		events[i].Payload = payloads[ops[i].Payload]
 	}

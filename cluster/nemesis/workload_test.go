@@ -101,6 +101,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},
 		{name: "refunds", start: w.refunds.start, run: w.refunds.run, finish: w.refunds.finish, check: w.refunds.requireRefundedOnce},
+		{name: "meters", start: w.traffic.startMeter, check: w.traffic.requireMetered},
 		{name: "views", needs: []string{"erasures"}, start: w.viewing.start, run: w.viewing.run, check: w.viewing.requireWhole},
 	}
 }

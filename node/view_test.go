@@ -203,6 +203,28 @@ func TestAViewAndRetention(t *testing.T) {
 	})
 }
 
+// Retention removes more of one topic after each response, while the view is still reading the old events of another.
+func TestRetentionCannotKeepAViewFromLoading(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n, _ := embed(t, testNode(t, "alone"))
+		publishFiller(t, n, "kept")
+		keepOne := oncelog.RetentionRule{Topic: "order", MaxEvents: 1}
+		publishNew(t, n, "removed", "0")
+		removeEvents(t, n, keepOne)
+		trims := 0
+		view := client.NewView(clientWithHook(t, n, func(res *http.Response) {
+			if res.StatusCode == http.StatusOK && res.Request.URL.Query().Get("after") == "" {
+				trims++
+				publishNew(t, n, fmt.Sprint(trims))
+				removeEvents(t, n, keepOne)
+			}
+		}), oncelog.Query{Where: []string{"value"}}, addKey)
+		require.NoError(t, view.Read(t.Context(), nil))
+		requireShows(t, view, "1")
+	})
+}
+
 // Both logs end at the same position.
 func TestAViewStartsOverAfterARestore(t *testing.T) {
 	t.Parallel()

@@ -19,8 +19,8 @@ type View[S any] struct {
 	client *Client
 	query  oncelog.Query
 	apply  func(*S, oncelog.Record)
-	// begun counts the catch-ups that have begun, and strides the requests that they have completed.
-	begun, strides atomic.Uint64
+	// begun counts the catch-ups that have begun, and steps their events and completed requests.
+	begun, steps atomic.Uint64
 
 	// turn is the lock for the fields below. The wait for a mutex would ignore the context, and stop the time
 	// inside synctest.Test.
@@ -56,8 +56,9 @@ func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.R
 // no event that was erased before it. If Read can't make sure of that, for example without a majority, it returns an
 // error instead. The next call continues where this one has stopped. Concurrent calls share their requests.
 //
-// Unless ctx has a deadline, Read takes as long as it keeps loading events. It needs a node of version 0.12.0 or
-// later, and fails with an [errors.ErrUnsupported] if there is none.
+// Unless ctx has a deadline, Read takes as long as it keeps loading events. One of the client's targets must have
+// version 0.12.0 or later, and so must every node behind a load balancer. Otherwise, the error is an [errors.ErrUnsupported].
+// A panic in apply or read reaches the caller.
 //
 // Only one read or apply runs at a time, so read should copy what it needs, and return. It must not change or keep
 // the state, or call Read. With a nil read, Read only catches up.
@@ -87,7 +88,7 @@ func (v *View[S]) Read(ctx context.Context, read func(state *S)) error {
 // takeTurn locks the view. The client's time limit starts again while another call keeps loading events.
 func (v *View[S]) takeTurn(ctx context.Context) error {
 	for {
-		strides := v.strides.Load()
+		steps := v.steps.Load()
 		waiting, cancel := v.client.limit(ctx, request{}, time.Now())
 		select {
 		case v.turn <- struct{}{}:
@@ -96,7 +97,7 @@ func (v *View[S]) takeTurn(ctx context.Context) error {
 		case <-waiting.Done():
 			cancel()
 		}
-		if ctx.Err() != nil || v.strides.Load() == strides {
+		if ctx.Err() != nil || v.steps.Load() == steps {
 			return &noAnswerError{fmt.Errorf("the view is catching up: %w", ended(waiting)), oncelog.ErrUnavailable}
 		}
 	}
@@ -134,21 +135,35 @@ func (v *View[S]) catchUp(ctx context.Context) (err error) {
 // load applies the events that the state lacks.
 func (v *View[S]) load(ctx context.Context) error {
 	var g goal
-	for {
-		if err := v.loadStride(ctx, &g); err != nil {
+	for stride := uint64(minStride); ; {
+		begun := time.Now()
+		err := v.loadStride(ctx, &g, stride)
+		if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok && v.isBeforeItsStart() {
+			v.rest.Whole = trimmed.First
+			continue
+		}
+		if err != nil || v.rest.After >= g.newest {
 			return err
 		}
-		v.strides.Add(1)
-		if v.rest.After >= g.newest {
-			return nil
+		v.steps.Add(1)
+		if time.Since(begun) < quickStride {
+			stride *= 2
+		} else {
+			stride = minStride
 		}
 	}
 }
 
+// isBeforeItsStart reports whether the view is still reading the old events of some topics, and hasn't reached those
+// that retention had left of another. If retention then removes more, that topic just starts later. Starting over
+// could go on forever, because retention runs every few seconds.
+func (v *View[S]) isBeforeItsStart() bool { return v.query.Whole == 0 && v.rest.After+1 < v.rest.Whole }
+
 const (
-	// viewStride is how many positions one request covers. Without it, calls with short deadlines would never
-	// get past a long run of events that don't match.
-	viewStride = 1 << 16
+	// A request only covers a stride of positions. Otherwise, calls with short deadlines would never get past a long
+	// run of events that don't match. After a quick request, the stride doubles, so removed events cost few requests.
+	minStride   = 1 << 16
+	quickStride = 25 * time.Millisecond
 
 	// "Prefer: epoch" adds these headers to a response.
 	epochHeader  = "Oncelog-Epoch"
@@ -156,10 +171,10 @@ const (
 )
 
 // loadStride applies the events of the next positions.
-func (v *View[S]) loadStride(ctx context.Context, g *goal) error {
+func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error {
 	continues := v.rest.After > 0
 	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, skipsReview: continues}
-	last := max(r.query.After, r.query.Whole) + viewStride
+	last := r.query.After + stride
 	r.query.Before = last + 1
 	get := request{accept: "application/json", searches: r.query.IsFiltered() || isRangeByID(&r.query), asksForEpoch: true}
 	err := r.read(ctx, get, func(ctx context.Context, res *http.Response, stream *lines) error {
@@ -201,5 +216,6 @@ func (v *View[S]) add(r oncelog.Record, _ error) (more bool) {
 	v.state = nil // If apply panics, and a caller such as net/http recovers, the state may have half of the event.
 	v.apply(state, r)
 	v.state = state
+	v.steps.Add(1)
 	return true
 }

@@ -3,15 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/membership"
 )
 
 // Serve starts a node, calls service, and closes the node after service has returned.
@@ -75,53 +71,21 @@ func (n *Node) isEchoOfStop(ctx context.Context, err error) bool {
 	if ctx.Err() == nil && n.running.Err() == nil {
 		return false
 	}
+	if parts := joinedIn(err); parts != nil {
+		return !slices.ContainsFunc(parts, func(part error) bool { return !n.isEchoOfStop(ctx, part) })
+	}
 	echoes := []error{ctx.Err(), context.Cause(ctx), context.Cause(n.running), oncelog.ErrClosed, http.ErrServerClosed}
 	return slices.ContainsFunc(echoes, func(echo error) bool { return errors.Is(err, echo) })
 }
 
-const (
-	// servicesTimeout bounds the wait for other replicas' services.
-	servicesTimeout = 20 * time.Second
-	// signalSkew is how much later another replica may be told to stop.
-	signalSkew       = time.Second
-	servicesInterval = 50 * time.Millisecond
-)
-
-// awaitOtherServices waits while another service needs this node's vote to finish its work. Each node sets
-// serviceDone before it asks, so two nodes can't both count on the other one to stay.
-func (n *Node) awaitOtherServices() {
-	ctx, cancel := context.WithTimeout(n.running, servicesTimeout)
-	defer cancel()
-	for begun := time.Now(); ctx.Err() == nil; sleep.For(ctx, servicesInterval) {
-		voters := n.group.Voters()
-		if !slices.Contains(voters, n.group.Self) {
-			return
-		}
-		statuses := n.cluster.AskMembers(ctx)
-		mayStillStop := time.Since(begun) < signalSkew && hasPhase(statuses, serviceRunning)
-		isAwaited := mayStillStop || hasPhase(statuses, serviceStopping)
-		if !isAwaited || majorityStays(voters, statuses) {
-			return
+// joinedIn returns the separate errors that [errors.Join] has combined in err, or nil. Only the text tells them from
+// a single error that matches several others, such as a canceled request's.
+func joinedIn(err error) []error {
+	for ; err != nil; err = errors.Unwrap(err) {
+		several, ok := err.(interface{ Unwrap() []error })
+		if ok && fmt.Sprint(errors.Join(several.Unwrap()...)) == err.Error() {
+			return several.Unwrap()
 		}
 	}
-}
-
-func hasPhase(statuses map[uuid.UUID]membership.Status, phase int32) bool {
-	for _, s := range statuses {
-		if s.Service == phase {
-			return true
-		}
-	}
-	return false
-}
-
-// majorityStays reports whether a majority of the voters responds, not counting those whose services are done.
-func majorityStays(voters []uuid.UUID, statuses map[uuid.UUID]membership.Status) bool {
-	staying := 0
-	for _, id := range voters {
-		if s, responds := statuses[id]; responds && s.Service != serviceDone {
-			staying++
-		}
-	}
-	return staying > len(voters)/2
+	return nil
 }

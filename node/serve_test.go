@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/simnet"
 )
 
 // replica is a call of Serve. Once its context ends, its service works for the time in lastJob, and publishes an event.
@@ -99,9 +100,39 @@ func TestAFinishedReplicaOnlyStaysWhileItsVoteIsNeeded(t *testing.T) {
 	}
 }
 
+// Each round of questions waits a second for the machine that has vanished, and the busy replica misses one round.
+func TestAFinishedReplicaStaysDespiteSilentNodes(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		replicas := startReplicas(t)
+		finished, busy := replicas[1], replicas[2]
+		found, _ := networks.Load(t)
+		network := found.(*simnet.Network)
+		vanish := func() {
+			network.Block("n1", "n2")
+			network.Block("n1", "n3")
+		}
+		vanish()
+		time.Sleep(10 * time.Second)
+
+		busy.lastJob.Store(int64(12 * time.Second))
+		finished.stop()
+		time.Sleep(300 * time.Millisecond)
+		busy.stop()
+		time.Sleep(3 * time.Second)
+		network.Block("n3", "n2")
+		time.Sleep(1900 * time.Millisecond)
+		network.Heal()
+		vanish()
+		<-busy.ended
+		require.NoError(t, busy.jobErr)
+	})
+}
+
 func TestWhatServeReturns(t *testing.T) {
 	t.Parallel()
 	own, failure := errors.New("the service's own error"), errors.New("the disk has failed")
+	mixed := fmt.Errorf("the last flush: %w", errors.Join(context.Canceled, own))
 	afterStop := func(err error) func(context.Context, *Node, func()) error {
 		return func(ctx context.Context, n *Node, stop func()) error {
 			stop()
@@ -123,6 +154,8 @@ func TestWhatServeReturns(t *testing.T) {
 		"a cancellation":              {afterStop(fmt.Errorf("the worker: %w", context.Canceled)), nil},
 		"a server that was shut down": {afterStop(http.ErrServerClosed), nil},
 		"a failure during the stop":   {afterStop(own), own},
+		"two echoes of the stop":      {afterStop(errors.Join(context.Canceled, http.ErrServerClosed)), nil},
+		"a failure next to an echo":   {afterStop(mixed), mixed},
 		"a node that fails": {func(ctx context.Context, n *Node, _ func()) error {
 			n.fail(failure)
 			<-ctx.Done()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -35,7 +36,12 @@ func (s shop) serve(ctx context.Context, n *node.Node, l net.Listener) error {
 
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return s.confirmOrders(ctx, events) })
-	group.Go(func() error { return server.Serve(l) })
+	group.Go(func() error {
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
+	})
 	group.Go(func() error {
 		<-ctx.Done()
 		return server.Shutdown(context.WithoutCancel(ctx)) // Each request has its own time limit.
@@ -45,7 +51,7 @@ func (s shop) serve(ctx context.Context, n *node.Node, l net.Listener) error {
 
 // confirmOrders is this replica's worker. When ctx ends, it finishes the orders in progress.
 func (s shop) confirmOrders(ctx context.Context, events *client.Client) error {
-	settings := oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 5 * time.Second, MaxAttempts: 10}
+	settings := oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 10 * time.Second, MaxAttempts: 10}
 	team, err := events.Consumer(ctx, "mail", settings)
 	// Without a majority, the call gives up after a minute. The other replicas may take longer to start.
 	for client.Retryable(err) && ctx.Err() == nil {

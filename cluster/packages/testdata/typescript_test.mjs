@@ -39,6 +39,17 @@ test("a signal only ends its own call, and its hold is released", { timeout: 120
   while ((await row()).held.tokens !== "2");
 });
 
+test("parse keeps a large integer after any whitespace", async () => {
+  const { parse } = await import("../../../httpapi/typescript/dist/index.js");
+  const id = 2n ** 63n + 1n;
+  for (const space of ["", " ", "\n\t"]) {
+    assert.deepEqual(parse(`{"id":${space}${id}}`), { id });
+    assert.deepEqual(parse(`[1,${space}-${id}]`), [1, -id]);
+    assert.equal(parse(`${space}${id}`), id);
+  }
+  assert.deepEqual(parse(`["order ${id}", 1234567890123456]`), [`order ${id}`, 1234567890123456]);
+});
+
 test("a saved event is resent unchanged", async () => {
   const { parse, stringify } = await import("../../../httpapi/typescript/dist/index.js");
   const down = createServer((_, response) => response.writeHead(503).end());

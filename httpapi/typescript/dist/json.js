@@ -30,7 +30,7 @@ export function stringify(value) {
 }
 /** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 export function parse(text) {
-    if (!/[:,[]-?\d{16}/.test(text))
+    if (!/(?:^|[:,[\s])-?\d{16}/.test(text))
         return JSON.parse(text);
     const isLarge = (token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
     return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)), (_, item) => (typeof item === "string" && item.startsWith(MARK) ? BigInt(item.slice(MARK.length)) : item));

@@ -31,7 +31,7 @@ export function stringify(value: unknown): string {
 
 /** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 export function parse(text: string): any {
-  if (!/[:,[]-?\d{16}/.test(text)) return JSON.parse(text);
+  if (!/(?:^|[:,[\s])-?\d{16}/.test(text)) return JSON.parse(text);
   const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
   return JSON.parse(
     text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)),

@@ -34,7 +34,7 @@ function stringify(value) {
 exports.stringify = stringify;
 /** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 function parse(text) {
-    if (!/[:,[]-?\d{16}/.test(text))
+    if (!/(?:^|[:,[\s])-?\d{16}/.test(text))
         return JSON.parse(text);
     const isLarge = (token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
     return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)), (_, item) => (typeof item === "string" && item.startsWith(MARK) ? BigInt(item.slice(MARK.length)) : item));

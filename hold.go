@@ -192,11 +192,15 @@ type RefundReceipt struct {
 	Amounts map[string]string
 	// Warnings has a [WarnRefundDiffers] for each reason why the stored refund may not undo the charge.
 	Warnings []Warning
+	// StillCharged names the balances that keep the charge, because they lack the topic [Refund.To]. It leaves out those
+	// that the caller may not read, and is nil if the original is gone, or if the node runs version 0.11.0.
+	StillCharged []string
 }
 
 // A [Refund] fails with one of these errors if its original isn't a charge.
 var (
-	// ErrNoCharge means that no meter would lose anything.
+	// ErrNoCharge means that no meter would lose anything. The error's text names each balance that has counted the
+	// event, but lacks the refund's topic.
 	ErrNoCharge = errors.New("the event has charged nothing")
 	// ErrNegativeCharge means that the event is itself a refund or a correction.
 	ErrNegativeCharge = errors.New("the event has a negative amount")

@@ -27,6 +27,11 @@ func TestRefunds(t *testing.T) {
 		s.log.call("publish", s.name, obj{"usd": -2}, with{"event_id": "r2/cancel"}).stores()
 		s.log.call("refund", s.name, "r2", with{"to": to}).
 			returns(`{"status":"duplicate","event_id":"r2/cancel","warnings":[{"code":"refund_differs"}]}`)
+
+		other := s.name + "-quota"
+		s.log.call("create_meter", other, with{"topics": s.name, "sum": "usd", "grants": s.name + ".grant"}).ok()
+		s.log.call("publish", s.name, obj{"usd": 5}, with{"event_id": "r3"}).stores()
+		s.log.call("refund", s.name, "r3", with{"to": to}).returns(text(`{"still_charged":[%q],"warnings":[]}`, other))
 	})
 }
 

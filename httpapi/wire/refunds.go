@@ -16,12 +16,13 @@ type refundDocument struct {
 }
 
 type refundReceiptDocument struct {
-	Status   string            `json:"status"`
-	Topic    string            `json:"topic"`
-	EventID  string            `json:"event_id"`
-	ID       uint64            `json:"id,omitzero"`
-	Amounts  map[string]string `json:"amounts,omitzero"`
-	Warnings []oncelog.Warning `json:"warnings,omitempty"`
+	Status       string            `json:"status"`
+	Topic        string            `json:"topic"`
+	EventID      string            `json:"event_id"`
+	ID           uint64            `json:"id,omitzero"`
+	Amounts      map[string]string `json:"amounts,omitzero"`
+	Warnings     []oncelog.Warning `json:"warnings,omitempty"`
+	StillCharged []string          `json:"still_charged,omitempty"`
 }
 
 // AppendRefund appends the body of the request to refund an event.
@@ -44,7 +45,7 @@ func (d *Decoder) Refund(text []byte) (r oncelog.Refund, err error) {
 
 // AppendRefundReceipt appends the response to the request to refund an event.
 func AppendRefundReceipt(dst []byte, r oncelog.RefundReceipt) ([]byte, error) {
-	doc := refundReceiptDocument{r.Status.String(), r.Topic, r.EventID, r.ID, r.Amounts, r.Warnings}
+	doc := refundReceiptDocument{r.Status.String(), r.Topic, r.EventID, r.ID, r.Amounts, r.Warnings, r.StillCharged}
 	text, err := json.Marshal(doc, forms, json.Deterministic(true))
 	return append(dst, text...), err
 }
@@ -58,7 +59,9 @@ func DecodeRefundReceipt(text []byte) (oncelog.RefundReceipt, error) {
 	key := oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}
 	for _, status := range []oncelog.Status{oncelog.Stored, oncelog.Duplicate, oncelog.Refundable} {
 		if doc.Status == status.String() {
-			return oncelog.RefundReceipt{Key: key, Status: status, ID: doc.ID, Amounts: doc.Amounts, Warnings: doc.Warnings}, nil
+			return oncelog.RefundReceipt{
+				Key: key, Status: status, ID: doc.ID, Amounts: doc.Amounts, Warnings: doc.Warnings, StillCharged: doc.StillCharged,
+			}, nil
 		}
 	}
 	return oncelog.RefundReceipt{}, fmt.Errorf("%w: a refund has the status %.100q", ErrAnswer, doc.Status)

@@ -67,8 +67,9 @@ export class Client {
     rejectUnknown(unknown);
     const body = stringify({ topic, event_id: eventId, to, dry_run: dryRun });
     return new Call(this.#cluster, { method: "POST", path: "/refunds", body }).run(({ text }) => {
-      const { event_id, ...receipt } = JSON.parse(text);
+      const { event_id, still_charged, ...receipt } = JSON.parse(text);
       if (!event_id) throw new Error("the response isn't a receipt");
+      if (still_charged) receipt.stillCharged = still_charged;
       return { amounts: {}, warnings: [], ...receipt, eventId: event_id };
     });
   }

@@ -73,6 +73,8 @@ export interface RefundReceipt {
   amounts: Amounts;
   /** One for each meter where the stored refund differs from the charge. */
   warnings: { code: string; detail: string }[];
+  /** The balances that keep the charge, because they lack the refund's topic. It's missing if there are none. */
+  stillCharged?: string[];
 }
 
 /** A whole event, with the API's field names. */

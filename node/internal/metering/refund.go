@@ -19,7 +19,7 @@ type Refunding struct {
 	oncelog.Refund
 	Store *store.Store
 	// MayRead returns an error if the caller may not read a meter. No result names such a meter, or depends on its rows or
-	// on the keys in its other topics.
+	// on the keys in its other topics. A meter that loses nothing needn't be readable.
 	MayRead func(*oncelog.Meter) error
 	// Original is nil if the event was removed or erased, and WhyGone is then the error for that.
 	Original *oncelog.Record
@@ -47,14 +47,20 @@ func (r *Refunding) Plan(ctx context.Context) (receipt oncelog.RefundReceipt, re
 	if err != nil {
 		return receipt, refund, err
 	}
-	if err := charge.checkCharge(r.To); err != nil {
+	stillCharged, err := r.stillCharged(ctx)
+	if err != nil {
+		return receipt, refund, err
+	}
+	if err := charge.checkCharge(r.To, stillCharged); err != nil {
 		return receipt, refund, err
 	}
 	planned, obstacle := planRefund(r.Original, charge, r.To)
 	if obstacle != nil {
 		return receipt, refund, cmp.Or(r.MayRead(&obstacle.meter.Meter.Meter), whyNotUndone(obstacle, &planned))
 	}
-	receipt = oncelog.RefundReceipt{Key: planned.Key(), Status: oncelog.Refundable, Amounts: effectsOn(meters, &planned).losses()}
+	receipt = oncelog.RefundReceipt{
+		Key: planned.Key(), Status: oncelog.Refundable, Amounts: effectsOn(meters, &planned).losses(), StillCharged: stillCharged,
+	}
 	return receipt, planned.Event, nil
 }
 
@@ -93,12 +99,12 @@ func (r *Refunding) counted(meters []*meter.State, event *oncelog.Record) (effec
 			continue
 		}
 		m := e.meter
-		if err := cmp.Or(r.MayRead(&m.Meter.Meter), checkReady(m)); err != nil {
-			return nil, err
+		err := r.checkRows(m)
+		if err != nil && e.isZero() {
+			continue // The meter loses nothing, whatever its rows contain.
 		}
-		if m.IsBalance() && !m.Statements {
-			return nil, cannotRefund("the balance %s follows the rules of version 0.5.0, so its charges are unknown; "+
-				"grant credit instead, or replace it with a balance that is built from its events", m.Name)
+		if err != nil {
+			return nil, err
 		}
 		isCounted, err := r.Store.RowCovers(m.Meter, e.group, e.window, event.ID)
 		if err != nil {
@@ -112,13 +118,37 @@ func (r *Refunding) counted(meters []*meter.State, event *oncelog.Record) (effec
 	return all, nil
 }
 
-// findEarlier returns the receipt of a duplicate if the original has a refund, and otherwise the zero receipt. It goes by
-// keys, because they outlive their events.
+// checkRows returns an error unless a meter's rows can tell the caller which events they contain.
+func (r *Refunding) checkRows(m *meter.State) error {
+	if err := cmp.Or(r.MayRead(&m.Meter.Meter), checkReady(m)); err != nil {
+		return err
+	}
+	if m.IsBalance() && !m.Statements {
+		return cannotRefund("the balance %s follows the rules of version 0.5.0, so its charges are unknown; "+
+			"grant credit instead, or replace it with a balance that is built from its events", m.Name)
+	}
+	return nil
+}
+
+// findEarlier returns the receipt of a duplicate if the original has a refund, and otherwise the zero receipt.
 func (r *Refunding) findEarlier(ctx context.Context) (none oncelog.Receipt, err error) {
 	topics, err := r.affectedTopics()
 	if err != nil {
 		return none, err
 	}
+	earlier, err := r.findRefund(ctx, r.meters(), topics)
+	if err != nil || earlier.Status == oncelog.Duplicate {
+		return earlier, err
+	}
+	o, _, err := r.Store.Lookup(&oncelog.Event{Topic: r.To, EventID: refundID(r.Key)})
+	if o.IsRefused() {
+		return none, ErrRefundRefused
+	}
+	return none, err
+}
+
+// findRefund is like findEarlier for some topics of these meters. It goes by keys, because they outlive their events.
+func (r *Refunding) findRefund(ctx context.Context, meters []*meter.State, topics []string) (none oncelog.Receipt, _ error) {
 	own := refundID(r.Key)
 	// The manual has also suggested the other two keys.
 	for _, eventID := range []string{own, "/refund/" + r.EventID, r.EventID + "/cancel"} {
@@ -133,32 +163,33 @@ func (r *Refunding) findEarlier(ctx context.Context) (none oncelog.Receipt, err 
 			}
 			isOther := false
 			if eventID != own {
-				isOther, err = r.isAboutOtherCharge(ctx, key)
+				isOther, err = r.isAboutOtherCharge(ctx, meters, key)
 			}
 			if err != nil || !isOther {
 				return oncelog.Receipt{Key: key, Status: oncelog.Duplicate, ID: id}, err
 			}
 		}
 	}
-	o, _, err := r.Store.Lookup(&oncelog.Event{Topic: r.To, EventID: own})
-	if o.IsRefused() {
-		return none, ErrRefundRefused
-	}
-	return none, err
+	return none, nil
 }
 
 // ErrRefundRefused is the error for a refund whose key has been refused.
 var ErrRefundRefused = cannotRefund("an event with the refund's key was refused because of a limit, which is final; " +
 	"refund to another topic of the same meters, or grant credit")
 
-// affectedTopics returns the refund's topic, and all topics of the meters that may have counted the original.
+// affectedTopics returns the refund's topic, and all topics of the meters to whose sums the original may have added.
 func (r *Refunding) affectedTopics() ([]string, error) {
 	patterns := oncelog.TopicPatterns{}
 	for _, m := range r.meters() {
-		if !m.Topics.Match(r.Topic) || r.Original != nil && effectOn(m, r.Original).sums == nil {
+		if !m.Topics.Match(r.Topic) || r.Original != nil && effectOn(m, r.Original).isZero() {
 			continue
 		}
-		if err := r.MayRead(&m.Meter.Meter); err != nil {
+		err := r.MayRead(&m.Meter.Meter)
+		// Without the original, nothing is stored. But the caller is told to grant credit, so no balance may have a refund.
+		if err != nil && r.Original == nil && !m.IsBalance() {
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		patterns = append(patterns, m.Topics...)
@@ -169,7 +200,7 @@ func (r *Refunding) affectedTopics() ([]string, error) {
 
 // isAboutOtherCharge reports whether a key such as r1/cancel belongs to a charge, which may be free, or to the refund
 // of its own topic's r1.
-func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bool, error) {
+func (r *Refunding) isAboutOtherCharge(ctx context.Context, meters []*meter.State, key oncelog.Key) (bool, error) {
 	keys := []oncelog.Key{key}
 	if key.Topic != r.Topic && key.Topic != r.To {
 		keys = append(keys, oncelog.Key{Topic: key.Topic, EventID: r.EventID})
@@ -182,7 +213,7 @@ func (r *Refunding) isAboutOtherCharge(ctx context.Context, key oncelog.Key) (bo
 		if event == nil {
 			continue
 		}
-		all := effectsOn(r.meters(), event)
+		all := effectsOn(meters, event)
 		// An event that no meter has counted may still be a refund, which a rebuilt meter would count.
 		isRequest := i == 0 && slices.ContainsFunc(all, func(e effect) bool { return e.sums != nil })
 		if (isRequest || slices.ContainsFunc(all, effect.raises)) && !slices.ContainsFunc(all, effect.lowers) {
@@ -221,7 +252,8 @@ func (r *Refunding) Describe(ctx context.Context, stored oncelog.Receipt) (oncel
 	if receipt.Warnings == nil && event != nil {
 		receipt.Warnings = r.differences(event, refund, charge)
 	}
-	return receipt, nil
+	receipt.StillCharged, err = r.stillCharged(ctx)
+	return receipt, err
 }
 
 // doubtsAboutKey warns if a key may not be that of the original's refund. event is nil if it's gone.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -83,7 +84,7 @@ func (e effect) undoes(charge effect) bool {
 
 // checkCharge returns an error unless these are the effects of a charge. A charge may lower a sum such as a margin, but
 // never a balance's: its refund would take the customer's money.
-func (all effects) checkCharge(to string) error {
+func (all effects) checkCharge(to string, stillCharged []string) error {
 	raises := slices.ContainsFunc(all, effect.raises)
 	for _, e := range all {
 		if e.lowers() && (!raises || e.meter.IsBalance()) {
@@ -92,9 +93,23 @@ func (all effects) checkCharge(to string) error {
 		}
 	}
 	if !raises {
-		return fmt.Errorf("%w: it's in no sum of a meter with the topic %q", oncelog.ErrNoCharge, to)
+		return noCharge(to, stillCharged)
 	}
 	return nil
+}
+
+// noCharge returns the error for an event that only balances without the refund's topic may have charged for.
+func noCharge(to string, stillCharged []string) error {
+	if len(stillCharged) == 0 {
+		return fmt.Errorf("%w: it's in no sum of a meter with the topic %q", oncelog.ErrNoCharge, to)
+	}
+	var clauses []string
+	for _, name := range stillCharged {
+		// The command "oncelog refund" looks for these words.
+		clauses = append(clauses, "the balance "+name+" has counted it")
+	}
+	return fmt.Errorf(`%w in a meter with the topic %q, but %s; add that topic with "oncelog meter change", `+
+		`or name another one with "to"`, oncelog.ErrNoCharge, to, strings.Join(clauses, ", and "))
 }
 
 // losses returns [oncelog.RefundReceipt.Amounts] for the effects of a refund.

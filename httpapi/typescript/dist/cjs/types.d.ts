@@ -65,6 +65,8 @@ export interface RefundReceipt {
         code: string;
         detail: string;
     }[];
+    /** The balances that keep the charge, because they lack the refund's topic. It's missing if there are none. */
+    stillCharged?: string[];
 }
 /** A whole event, with the API's field names. */
 export interface NewEvent {

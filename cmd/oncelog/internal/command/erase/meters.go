@@ -118,19 +118,48 @@ func (o *eraseOptions) previewMeters(
 
 // warnOfNoRefund names the meters that keep counting erased events. Another event can only cancel a sum, not a count.
 func warnOfNoRefund(c *console.Console, meters []oncelog.Meter) {
-	var names, summing []string
+	var names, others []string
+	refunding := make(map[string][]string) // by the topic of their refunds
 	for _, m := range meters {
 		names = append(names, m.Name)
-		if m.Sum != "" || len(m.Also.Sum) > 0 {
-			summing = append(summing, m.Name)
+		if m.Sum == "" && len(m.Also.Sum) == 0 {
+			continue
+		}
+		if to := refundTopicOf(&m); to != "" {
+			refunding[to] = append(refunding[to], m.Name)
+		} else {
+			others = append(others, m.Name)
 		}
 	}
 	warning := "warning: erasing refunds nothing, so these meters still count the events: " + strings.Join(names, ", ")
-	if len(summing) > 0 {
-		warning += "; to cancel the events in " + strings.Join(summing, ", ") +
-			", publish the opposite amounts first, while you can still read them"
+	for _, to := range slices.Sorted(maps.Keys(refunding)) {
+		command := []string{"oncelog", "refund"}
+		if to != oncelog.DefaultRefundTopic {
+			command = append(command, "--to", to)
+		}
+		warning += fmt.Sprintf(`; to cancel the events in %s, run "%s" first`, strings.Join(refunding[to], ", "), shellwords.Join(command))
+	}
+	switch list := strings.Join(others, ", "); {
+	case len(others) == 0:
+	case len(refunding) > 0: // The refunded meters might count the opposite amounts too.
+		warning += "; to cancel them in " + list + " too, add a topic for refunds there before you refund"
+	default:
+		warning += "; to cancel the events in " + list + ", publish the opposite amounts first, while you can still read them"
 	}
 	c.Say("%s", warning)
+}
+
+// refundTopicOf returns a meter's topic for refunds, or "". Only its name shows what a topic is for.
+func refundTopicOf(m *oncelog.Meter) string {
+	for _, topic := range slices.Concat([]string{oncelog.DefaultRefundTopic}, m.Topics) {
+		isForRefunds := strings.Contains(topic, oncelog.DefaultRefundTopic) && !strings.HasSuffix(topic, "*")
+		isCounted := m.Topics.Match(topic) && !slices.Contains(query.Canonical(m.Where), "topic!="+topic)
+		// A meter with no other topic has no charges.
+		if isForRefunds && isCounted && !slices.Equal(m.Topics, []string{topic}) {
+			return topic
+		}
+	}
+	return ""
 }
 
 // sayWhatStays explains how to remove the texts that a meter keeps of erased events.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -115,7 +116,7 @@ func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
 func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) []oncelog.Warning {
 	has := p.state.meter(want.Name)
 	if has == nil {
-		return append(query.WindowWarnings(&want), preview.Meter(ctx, log, &want, p.state.stats.Unique)...)
+		return slices.Concat(query.WindowWarnings(&want), preview.Meter(ctx, log, &want, p.state.stats.Unique), preview.Refunds(ctx, log, &want))
 	}
 	want = revised(has.Meter, want)
 	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {

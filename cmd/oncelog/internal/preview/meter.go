@@ -10,6 +10,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
+// maxTopics is how many of a meter's topics are examined one by one. A prefix can select thousands.
+const maxTopics = 50
+
 // Meter returns the warnings that a query for a meter's newest events gets, such as for a misspelled field. They must not
 // prevent the meter, because its events may not have arrived yet. newest is the log's last position.
 func Meter(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) (warnings []oncelog.Warning) {
@@ -39,8 +42,7 @@ func Change(ctx context.Context, log *client.Client, from, to *oncelog.Meter, ne
 // withEachTopic adds the warnings about single topics, which the events of a meter's other topics hide. from is nil for
 // a new meter.
 func withEachTopic(ctx context.Context, log *client.Client, from, to *oncelog.Meter, whole []oncelog.Warning) []oncelog.Warning {
-	// A prefix can select thousands of topics.
-	const maxTopics, maxWarnings = 50, 10
+	const maxWarnings = 10
 	topics, _ := log.Topics(ctx)
 	var added, kept []oncelog.TopicStats
 	for _, t := range topics {

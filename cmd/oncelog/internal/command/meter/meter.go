@@ -402,5 +402,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	sayLastChange(c, &status, 0)
 	warnOfKeys(ctx, c, log, nil, status.Topics)
 	sayWarnings(c, preview.Meter(ctx, log, &status.Meter, status.Earlier))
+	if status.Revisions == nil { // A changed meter has counted its earlier events with other conditions.
+		sayWarnings(c, preview.Refunds(ctx, log, m))
+	}
 	return nil
 }

@@ -12,19 +12,24 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // event is a selected event, with what a node has said about its refund.
 type event struct {
 	oncelog.Key
-	id    uint64
-	state state
+	id uint64
+	// timestamp is in nanoseconds since 1970.
+	timestamp int64
+	state     state
 	// refundID is the position of its refund, or 0.
 	refundID uint64
 	// amounts takes less memory than a receipt's map.
 	amounts oncelog.MeterTotals
-	// reason is set if the state is failed.
+	// stillCharged names the balances that keep the charge, according to the receipt.
+	stillCharged []string
+	// reason is set if the state is failed or free.
 	reason string
 }
 
@@ -66,14 +71,41 @@ var ownErrors = []error{
 	oncelog.ErrErased, oncelog.ErrTooLarge,
 }
 
+func isOwnError(err error) bool {
+	return slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) })
+}
+
+// send repeats a request for as long as it only has to wait for its turn. With a token's rate, that can take longer than
+// the client's timeout, because the requests compete with each other.
+func (o *command) send(ctx context.Context, r oncelog.Refund) (oncelog.RefundReceipt, error) {
+	for {
+		before := o.responses.Load()
+		receipt, err := o.log.Refund(ctx, r)
+		switch {
+		case ctx.Err() != nil:
+			return receipt, err
+		case !client.Retryable(err):
+			o.responses.Add(1)
+			return receipt, err
+		case errors.Is(err, oncelog.ErrQueueFull):
+			o.responses.Add(1)
+		case o.responses.Load() == before:
+			return receipt, err
+		default:
+			// Other requests get responses, so the timeout has only cut off the last of many attempts.
+		}
+	}
+}
+
 // ask sends one request, and sets the event's state.
 func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 	if e.Topic == o.to {
 		e.state = negative
 		return nil
 	}
-	receipt, err := o.log.Refund(ctx, oncelog.Refund{Key: e.Key, To: o.to, DryRun: dryRun})
+	receipt, err := o.send(ctx, oncelog.Refund{Key: e.Key, To: o.to, DryRun: dryRun})
 	e.refundID = receipt.ID
+	e.stillCharged = receipt.StillCharged
 	e.amounts = oncelog.MeterTotals{}
 	isNegative := errors.Is(err, oncelog.ErrNegativeCharge)
 	// A correction may have kept one of its original's positive amounts. Only the user can tell it from a charge with a
@@ -88,7 +120,8 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 		e.state = negative
 	case dryRun && errors.Is(err, oncelog.ErrNoCharge):
 		e.state = free
-	case slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) }):
+		e.reason = err.Error()
+	case isOwnError(err):
 		e.state = failed
 		e.reason = err.Error()
 	case err != nil:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,8 @@ type command struct {
 
 	console *console.Console
 	log     *client.Client
+	// responses counts the requests that have ended with a node's response, unless that was a failure of the cluster.
+	responses atomic.Uint64
 }
 
 // NewCommand returns the command "oncelog refund".
@@ -86,7 +89,10 @@ func (o *command) run(ctx context.Context, log *client.Client) error {
 	if err := o.checkNegatives(ctx, events); err != nil {
 		return err
 	}
-	if err := o.warnOfOtherBalances(ctx, events); err != nil {
+	if err := o.checkTopics(ctx, events); err != nil {
+		return err
+	}
+	if err := o.warnOfMeters(ctx, events); err != nil {
 		return err
 	}
 	plan := summarize(events, refundable)

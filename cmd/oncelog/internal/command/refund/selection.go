@@ -3,7 +3,9 @@ package refund
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +25,8 @@ func (o *command) selectEvents(ctx context.Context) (events []*event, err error)
 			return nil, err
 		}
 		// Without the copies, the keys would keep the decoder's buffers alive, with all payloads.
-		events = append(events, &event{id: r.ID, Key: oncelog.Key{Topic: strings.Clone(r.Topic), EventID: strings.Clone(r.EventID)}})
+		key := oncelog.Key{Topic: strings.Clone(r.Topic), EventID: strings.Clone(r.EventID)}
+		events = append(events, &event{Key: key, id: r.ID, timestamp: r.Timestamp.UnixNano()})
 		if time.Since(told) >= cli.ProgressInterval {
 			told = time.Now()
 			c.Say("found %s up to position %s", english.Count(len(events), "event"), console.Number(r.ID))
@@ -42,21 +45,66 @@ func (o *command) selectEvents(ctx context.Context) (events []*event, err error)
 	case o.Query.EventID == "":
 		return events, o.warnOfRemoved(ctx)
 	case len(events) == 0:
-		return nil, fmt.Errorf("nothing was refunded, because no selected event has the event_id %q; "+
-			"if it was removed or erased, grant credit instead", o.Query.EventID)
+		return o.findRefunded(ctx)
 	}
 	return events, nil
+}
+
+// findRefunded is for an --event-id that selects nothing. It returns the events with that key that are already refunded,
+// which a node still knows after they are gone, or else an error.
+func (o *command) findRefunded(ctx context.Context) (events []*event, _ error) {
+	topics, err := o.selectedTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing := fmt.Sprintf("nothing was refunded, because no selected event has the event_id %q", o.Query.EventID)
+	for _, topic := range topics {
+		key := oncelog.Key{Topic: topic, EventID: o.Query.EventID}
+		switch receipt, err := o.send(ctx, oncelog.Refund{Key: key, To: o.to, DryRun: true}); {
+		case errors.Is(err, oncelog.ErrTrimmed), errors.Is(err, oncelog.ErrErased), err != nil && !isOwnError(err):
+			return nil, fmt.Errorf("%s: %w", missing, err)
+		case len(receipt.Warnings) > 0:
+			return nil, fmt.Errorf("%s; it may already be refunded, but %s", missing, receipt.Warnings[0])
+		case receipt.Status == oncelog.Duplicate:
+			events = append(events, &event{Key: key})
+		}
+	}
+	if len(events) == 0 {
+		return nil, errors.New(missing)
+	}
+	return events, nil
+}
+
+// selectedTopics returns the names of the topics that the flags select, except that of the refunds.
+func (o *command) selectedTopics(ctx context.Context) ([]string, error) {
+	topics := slices.Clone(o.Query.Topics)
+	if len(topics) == 0 {
+		all, err := o.log.Topics(ctx)
+		if err != nil {
+			return nil, err
+		}
+		topics = cli.NamesOf(all, func(t oncelog.TopicStats) string { return t.Topic })
+	}
+	slices.Sort(topics)
+	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool {
+		return topic == o.to || o.Query.Allowed != nil && !o.Query.Allowed.Match(topic)
+	}), nil
+}
+
+// fieldOf returns the field of a canonical condition, written as the condition that this field is present.
+func fieldOf(condition string) string {
+	field := query.NamesIn([]string{condition})[0]
+	if !strings.HasPrefix(strings.TrimPrefix(condition, "!"), `"`) {
+		return field
+	}
+	quoted, _ := json.Marshal(field) // A string always has an encoding.
+	return string(quoted)
 }
 
 // checkField returns an error if no selected event has the field of a condition. With a typo, staus!=200 would select all.
 // A node's warning isn't enough, because it comes from a sample.
 func (o *command) checkField(ctx context.Context, condition string, selected []*event) error {
-	positive, wantsAbsence := strings.CutPrefix(condition, "!")
-	field := query.NamesIn([]string{condition})[0]
-	if strings.HasPrefix(positive, `"`) {
-		quoted, _ := json.Marshal(field) // A string always has an encoding.
-		field = string(quoted)
-	}
+	field, wantsAbsence := fieldOf(condition), strings.HasPrefix(condition, "!")
 	q := o.Query
 	q.Limit = 1
 	q.Where = []string{field}
@@ -75,35 +123,46 @@ func (o *command) checkField(ctx context.Context, condition string, selected []*
 	return cli.Usagef("nothing was refunded, because no selected event has the field %s; correct --where %q", field, condition)
 }
 
+// checkTopics returns an error if a condition such as status!=200 selects charges in a topic where no event has its field,
+// because it then selects all of them. The events of another topic hide that from checkField.
+func (o *command) checkTopics(ctx context.Context, events []*event) error {
+	topics := make(map[string]bool)
+	for _, e := range events {
+		if e.state == refundable {
+			topics[e.Topic] = true
+		}
+	}
+	for _, condition := range query.Canonical(o.Query.Where) {
+		if !isNegatedComparison(condition) {
+			continue
+		}
+		field := fieldOf(condition)
+		for _, topic := range slices.Sorted(maps.Keys(topics)) {
+			q := oncelog.Query{Topics: []string{topic}, Where: []string{field}, Order: oncelog.ByIDDescending, Limit: 1}
+			hasField, err := o.matchesAny(ctx, q)
+			if err != nil {
+				return err
+			}
+			if !hasField {
+				return cli.Usagef("nothing was refunded, because no event in the topic %q has the field %s, so --where %q "+
+					"selects all of them; leave out that topic, or refund it separately", topic, field, condition)
+			}
+		}
+	}
+	return nil
+}
+
+// isNegatedComparison reports whether an event without a condition's field meets it, although it doesn't ask for that.
+func isNegatedComparison(condition string) bool {
+	filter, err := query.NewFilter([]string{condition}, nil)
+	return err == nil && !strings.HasPrefix(condition, "!") && filter.Match(&query.Event{Payload: []byte("{}")})
+}
+
 func (o *command) matchesAny(ctx context.Context, q oncelog.Query) (bool, error) {
 	for _, err := range o.WhileSearching(o.console, o.log.Events(ctx, q, oncelog.Linearizable)) {
 		return err == nil, err
 	}
 	return false, nil
-}
-
-// warnOfRemoved warns if retention may have removed some of the charges. Only totals have that warning.
-func (o *command) warnOfRemoved(ctx context.Context) error {
-	q := o.Query
-	q.Where = nil
-	q.Search = nil
-	totals, err := o.log.Aggregate(ctx, oncelog.Aggregation{Query: q}, oncelog.Linearizable)
-	if slices.ContainsFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRemoved }) {
-		o.Warner.Warn(oncelog.Warning{Detail: "retention may have removed some of these charges; grant credit for those"})
-	}
-	return err
-}
-
-// warnOfOtherBalances names each balance that has a charge's topic, but won't see its refund. The totals would only omit it.
-func (o *command) warnOfOtherBalances(ctx context.Context, events []*event) error {
-	meters, err := o.log.Meters(ctx, oncelog.Linearizable)
-	for _, m := range meters {
-		hasTopic := func(e *event) bool { return e.state == refundable && m.Topics.Match(e.Topic) }
-		if m.IsBalance() && !m.Topics.Match(o.to) && slices.ContainsFunc(events, hasTopic) {
-			o.Warner.Warn(oncelog.Warning{Detail: fmt.Sprintf("the balance %s gives nothing back, because it lacks the topic %q", m.Name, o.to)})
-		}
-	}
-	return err
 }
 
 // checkNegatives returns an error if a negative event isn't a known refund. It may correct one of the charges, which a

@@ -1,0 +1,212 @@
+package refund
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// This file has the warnings that come before the question. None of them changes the exit status.
+
+// warn doesn't use the selection's Warner, which only prints one warning for each flag.
+func (o *command) warn(format string, args ...any) {
+	o.console.Say("%s", o.console.Wrap("warning: "+fmt.Sprintf(format, args...)))
+}
+
+// warnOfRemoved warns if retention may have removed some of the charges. Only totals have that warning.
+func (o *command) warnOfRemoved(ctx context.Context) error {
+	q := o.Query
+	q.Where = nil
+	q.Search = nil
+	totals, err := o.log.Aggregate(ctx, oncelog.Aggregation{Query: q}, oncelog.Linearizable)
+	if slices.ContainsFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRemoved }) {
+		o.warn("retention may have removed some of these charges; " +
+			"before you grant credit for one, check with --event-id that it isn't already refunded")
+	}
+	return err
+}
+
+// warnOfMeters prints the warnings that depend on the meters' definitions.
+func (o *command) warnOfMeters(ctx context.Context, events []*event) error {
+	meters, err := o.log.Meters(ctx, oncelog.Linearizable)
+	if err != nil {
+		return err
+	}
+	for _, m := range meters {
+		keepsCharge := func(e *event) bool { return e.staysChargedIn(&m.Meter) }
+		if m.IsBalance() && !m.Topics.Match(o.to) && slices.ContainsFunc(events, keepsCharge) {
+			o.warn("the balance %s gives nothing back, because it lacks the topic %q; "+
+				"add that topic before you refund, or refund again with a --to that only this balance has", m.Name, o.to)
+		}
+	}
+	return o.warnOfManualRefunds(ctx, events, meters)
+}
+
+// staysChargedIn reports whether a balance without the refund's topic may have charged for the event.
+func (e *event) staysChargedIn(m *oncelog.Meter) bool {
+	switch e.state {
+	case refundable: // Nodes of version 0.11.0 name no balances, and after the refund, it's too late to add the topic.
+		return m.Topics.Match(e.Topic)
+	case free:
+		return strings.Contains(e.reason, "the balance "+m.Name+" has counted it")
+	default:
+		return slices.Contains(e.stillCharged, m.Name)
+	}
+}
+
+// warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
+func (o *command) warnOfManualRefunds(ctx context.Context, events []*event, meters []oncelog.MeterStatus) error {
+	charges := make(map[int64][]*event) // by timestamp
+	for _, e := range events {
+		if e.state == refundable {
+			charges[e.timestamp] = append(charges[e.timestamp], e)
+		}
+	}
+	refunds, err := o.otherRefunds(ctx, events, charges)
+	if err != nil {
+		return err
+	}
+	found, report := 0, cli.ReportLongSteps(o.console)
+	for i, at := range slices.Sorted(maps.Keys(refunds)) {
+		report("looking for manual refunds", uint64(i), uint64(len(refunds)))
+		suspects, err := o.findManualRefunds(ctx, refunds[at], charges[at], meters)
+		if err != nil {
+			return err
+		}
+		for _, s := range suspects {
+			found++
+			if found <= cli.Screenful {
+				o.warn("event %d (%q) may already refund event %d (%q), whose timestamp and group it has; if so, "+
+					"leave out that charge with --where 'event_id!=ID'", s.refund.ID, s.refund.EventID, s.charge.id, s.charge.EventID)
+			}
+		}
+	}
+	if found > cli.Screenful {
+		o.warn("the topic %q has %s more such events", o.to, console.Number(found-cli.Screenful))
+	}
+	return nil
+}
+
+// otherRefunds returns the events in the refunds' topic that have the timestamp of a charge, by that timestamp. It leaves out
+// the refunds of the selected events.
+func (o *command) otherRefunds(ctx context.Context, events []*event, charges map[int64][]*event) (map[int64][]oncelog.Record, error) {
+	refunds := make(map[int64][]oncelog.Record)
+	if len(charges) == 0 {
+		return refunds, nil
+	}
+	isKnown := make(map[uint64]bool)
+	for _, e := range events {
+		isKnown[e.refundID] = true
+	}
+	all := slices.Sorted(maps.Keys(charges))
+	q := oncelog.Query{Topics: []string{o.to}, Since: time.Unix(0, all[0]), Until: time.Unix(0, all[len(all)-1]+1)}
+	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
+		if err != nil {
+			return nil, err
+		}
+		if at := r.Timestamp.UnixNano(); charges[at] != nil && !isKnown[r.ID] {
+			refunds[at] = append(refunds[at], r)
+		}
+	}
+	return refunds, nil
+}
+
+// suspect is an event that may refund a charge.
+type suspect struct {
+	refund oncelog.Record
+	charge *event
+}
+
+// findManualRefunds returns those of some refunds that have the group of a charge. All must have the same timestamp.
+func (o *command) findManualRefunds(
+	ctx context.Context, refunds []oncelog.Record, charges []*event, meters []oncelog.MeterStatus,
+) (all []suspect, _ error) {
+	selected := make(map[uint64]*event)
+	for _, e := range charges {
+		selected[e.id] = e
+	}
+	isManual := make(map[string]bool)
+	for _, r := range refunds {
+		isManual[r.EventID] = true
+	}
+	groups := newGrouping(meters, charges)
+	chargeIn := make(map[group]*event)
+	for r, err := range preview.EventsAt(ctx, o.log, refunds[0].Timestamp) {
+		if err != nil {
+			return nil, err
+		}
+		// The known refund of a charge that isn't selected is harmless too.
+		for _, id := range preview.RefundIDs(r.Key()) {
+			delete(isManual, id)
+		}
+		if e := selected[r.ID]; e != nil {
+			for _, g := range groups.of(&r) {
+				chargeIn[g] = e
+			}
+		}
+	}
+	for _, r := range refunds {
+		own := groups.of(&r)
+		if i := slices.IndexFunc(own, func(g group) bool { return chargeIn[g] != nil }); i >= 0 && isManual[r.EventID] {
+			all = append(all, suspect{r, chargeIn[own[i]]})
+		}
+	}
+	return all, nil
+}
+
+// grouping finds an event's group in each of some meters.
+type grouping []meterFields
+
+type meterFields struct {
+	*oncelog.Meter
+	by *query.Fields
+}
+
+// group identifies one of a meter's groups.
+type group struct{ meter, texts string }
+
+// newGrouping returns the grouping of the balances that give something back, or else that of the plain meters. A report on all
+// customers has only one group, so any refund would seem to belong to any charge.
+func newGrouping(meters []oncelog.MeterStatus, charges []*event) grouping {
+	var balances, plain grouping
+	for _, m := range meters {
+		loses := func(e *event) bool { return e.amounts.Of(m.Name) != "" }
+		switch by, err := query.NewFields(m.By...); {
+		case err != nil || !slices.ContainsFunc(charges, loses):
+		case m.IsBalance():
+			balances = append(balances, meterFields{&m.Meter, by})
+		default:
+			plain = append(plain, meterFields{&m.Meter, by})
+		}
+	}
+	if len(balances) > 0 {
+		return balances
+	}
+	return plain
+}
+
+// of ignores the meters' conditions, which may have changed since the event was counted.
+func (g grouping) of(r *oncelog.Record) (groups []group) {
+	for _, m := range g {
+		if !m.Topics.Match(r.Topic) {
+			continue
+		}
+		m.by.Load(preview.ViewOf(r))
+		var texts []byte
+		for i := range m.By {
+			text, isPresent := m.by.Text(i)
+			texts = fmt.Appendf(texts, "%t%q", isPresent, text)
+		}
+		groups = append(groups, group{m.Name, string(texts)})
+	}
+	return groups
+}

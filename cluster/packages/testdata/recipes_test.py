@@ -173,7 +173,7 @@ class ABalance(Recipe):
     spent = Decimal("0.4")
 
     def call(self, function, *args):
-        self.page["grant_month"].cache_clear()  # as if each call reached another server
+        self.page["grant_once"].cache_clear()  # as if each call reached another server
         return super().call(function, *args)
 
     def test_a_subscription_from_the_31st_changes_its_plan(self):
@@ -210,6 +210,25 @@ class ABalance(Recipe):
             self.call("balance")
             self.call("change_plan", plan, "change", usd, changed_at)
             self.assertEqual(granted()[7], 50)
+
+    def subscribe(self, usd, first_day):
+        plan = mock.Mock(id="sub", usd=usd, first_day=first_day, zone=None)
+        self.page["paid_plan"] = lambda customer, at: plan
+        return plan
+
+    def granted(self):
+        return [allowance["granted"] for allowance in self.rows("wallet")[0]["allowances"] if allowance["granted"] > 1]
+
+    def test_a_downgrade_at_the_end_of_a_period_spares_it(self):
+        plan = self.subscribe(20, datetime(2026, 1, 10, 9, 0, 0, 500000, tzinfo=timezone.utc))
+        self.call("balance")
+        self.call("change_plan", plan, "down", 5, oncelog.period(plan.first_day, self.now, "UTC").expires)
+        self.assertEqual(self.granted(), [20, 5])
+
+    def test_a_change_between_floats_is_exact(self):
+        plan = self.subscribe(9.99, datetime(2025, 12, 10, tzinfo=timezone.utc))
+        self.call("change_plan", plan, "up", 19.99, plan.first_day.replace(day=20))
+        self.assertEqual(self.granted(), [Decimal("19.99")] * 2)
 
     def test_a_new_cycle_can_start_on_the_day_of_a_canceled_one(self):
         morning = datetime(2026, 1, 15, 9, tzinfo=timezone.utc)

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 
 import oncelog
 
-CODE = re.search(r"```python\n(.*?)```", Path("../../docs/balances.md").read_text(), re.S)[1]
+CODE = "\n".join(re.findall(r"```python\n(.*?)```", Path("../../docs/balances.md").read_text(), re.S))
 UTC, MONTHS, TOP_UP = timezone.utc, 14, 1000
 INSTANT = timedelta(microseconds=1)
 
@@ -163,6 +163,23 @@ class WithoutAZone(unittest.TestCase):
             first_day, n = midnight + timedelta(days=day + draw.random()), draw.randrange(30)
             service.grant_month("acme", "sub", 20, first_day, n)
             self.assertEqual(str(service.log.publish.call_args), str(earlier_grant(first_day, n)))
+
+
+class TheGuides(unittest.TestCase):
+    def test_the_sample_grants_have_the_key_of_the_recipe(self):
+        service = start_service(log=mock.Mock())
+        service.grant_month("acme", "sub-1", 20, datetime(2026, 12, 15, tzinfo=UTC))
+        for page in ("balances.md", "moving-in.md"):
+            keys = re.findall(r'(?:--event-id |"event_id":")([^ "]*sub-1[^ "]*)', Path("../../docs", page).read_text())
+            self.assertEqual(keys, [service.log.publish.call_args.kwargs["event_id"]])
+
+    def test_a_test_with_a_new_client_gets_its_grants(self):
+        page = {"__name__": "recipe"}
+        exec(CODE, page)
+        for page["log"] in (mock.Mock(), mock.Mock()):
+            for _ in range(2):
+                page["grant_month"]("acme", "sub", 20, datetime(2026, 12, 15, tzinfo=UTC))
+            page["log"].publish.assert_called_once()
 
 
 unittest.main(warnings="ignore")

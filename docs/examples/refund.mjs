@@ -17,5 +17,9 @@ export async function refund(log, customer, key) {
     if (receipt.warnings.length > 0) throw new Error(receipt.warnings.map(({ detail }) => detail).join("; "));
   } catch (error) {
     if (!["no_charge", "negative_charge"].includes(error.problem?.code)) throw error;
+    // What is only negative in another meter may be a sale that also credits its seller.
+    if (error.problem.code === "negative_charge" && !error.message.includes(`the meter ${meterName},`)) {
+      console.warn(`warning: skipped ${original[1]} in ${original[0]}: ${error.message}`);
+    }
   }
 }

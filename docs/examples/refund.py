@@ -7,8 +7,8 @@ Conditions after the range are optional:
 
 The balance must count the topic "refund". Any other meter with that topic also gives back what it has counted.
 The script lists any charge that it can't refund, and then exits with 1. Grant credit for what remains, or what
-retention has removed. The total includes earlier refunds. The client finds the cluster, its authority and the token
-in ONCELOG_TARGETS, ONCELOG_CA_FILE and ONCELOG_TOKEN_FILE.
+retention has removed before it was refunded. The total includes earlier refunds. The client finds the cluster, its
+authority and the token in ONCELOG_TARGETS, ONCELOG_CA_FILE and ONCELOG_TOKEN_FILE.
 """
 import decimal
 import fnmatch
@@ -36,19 +36,7 @@ def take_back(since: str, until: str, *conditions: str) -> tuple[list[decimal.De
 
     Return the amounts of all its refunds, including earlier ones, and a text for each charge that remains.
     """
-    topics = checked_topics()
-    for warning in log.aggregate(topics=topics, since=since, until=until, where=conditions).warnings:
-        if warning["code"] in ("removed", "empty_range", "doubtful"):  # The selection may lack some charges.
-            print("warning:", warning["detail"], file=sys.stderr)
-    selected = list(log.events(topics=topics, since=since, until=until, where=conditions))
-    # With a misspelled field, a condition such as staus!=200 would select every charge.
-    for condition in conditions:
-        field = FIELD.findall(condition)[0]
-        if not any(log.events(topics=topics, since=since, until=until, where=field, limit=1)):
-            problem = f"no event in this range has the field {field}"
-            if selected:
-                raise oncelog.Invalid(f"{problem}: correct {condition!r}")
-            print("warning:", problem, file=sys.stderr)
+    selected = select(since, until, conditions)
     amounts, failures = [], []
     for event in selected:
         try:
@@ -57,6 +45,39 @@ def take_back(since: str, until: str, *conditions: str) -> tuple[list[decimal.De
         except oncelog.Invalid as error:
             failures.append(f"not refunded: event {event['id']}: {error}")
     return amounts, failures
+
+
+def select(since: str, until: str, conditions: tuple[str, ...]) -> list[oncelog.Event]:
+    """Return the selected events. Raises Invalid if the selection looks like a mistake."""
+    for argument in (since, until, *conditions):
+        if re.match("-[-a-zA-Z]", argument):
+            stop(f'this script has no flags such as {argument}: use "oncelog refund"')
+    topics = checked_topics()
+    warnings = log.aggregate(topics=topics, since=since, until=until, where=conditions).warnings
+    selected = list(log.events(topics=topics, since=since, until=until, where=conditions))
+    # With a misspelled field, a condition such as staus!=200 would select every charge.
+    for condition in conditions:
+        field = FIELD.findall(condition)[0]
+        if not any(log.events(topics=topics, since=since, until=until, where=field, limit=1)):
+            problem = f"no event in this range has the field {field}"
+            if selected:
+                stop(f"{problem}: correct {condition!r}")
+            print("warning:", problem, file=sys.stderr)
+        # It also selects every charge in a topic without that field.
+        if FIELD.sub("", condition, count=1).lstrip().startswith("!="):
+            for topic in sorted({event["topic"] for event in selected} - {"refund"}):
+                if not any(log.events(topics=topic, where=field, order="-id", limit=1)):
+                    stop(f"no event in the topic {topic} has the field {field}: add the condition {field}")
+    for warning in warnings:
+        if warning.get("parameter") == "where" and warning["code"] in ("doubtful", "unknown_topic"):
+            stop(f"{warning['value']!r} may not mean what you think: {warning['detail']}")
+        if warning["code"] in ("removed", "empty_range", "doubtful"):  # The selection may lack some charges.
+            print("warning:", warning["detail"], file=sys.stderr)
+    return selected
+
+
+def stop(reason: str) -> None:
+    raise oncelog.Invalid(f"nothing was refunded, because {reason}")
 
 
 def checked_topics() -> list[str]:
@@ -72,9 +93,13 @@ def refund_event(topic: str, event_id: str) -> decimal.Decimal:
     try:
         receipt = log.refund(topic, event_id, dry_run=True)
     except oncelog.Invalid as error:
-        if error.problem.get("code") in ("no_charge", "negative_charge"):
-            return decimal.Decimal(0)
-        raise
+        code = error.problem.get("code")
+        if code not in ("no_charge", "negative_charge"):
+            raise
+        # What is only negative in another meter may be a sale that also credits its seller.
+        if code == "negative_charge" and f"the meter {METER}," not in str(error):
+            print(f"warning: skipped {event_id} in {topic}: {error}", file=sys.stderr)
+        return decimal.Decimal(0)
     if receipt.status == "refundable" and METER in receipt.amounts:  # The topic may have other products' charges.
         receipt = log.refund(topic, event_id)
     if receipt.warnings:  # Some of the charge may remain.

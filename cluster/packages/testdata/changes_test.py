@@ -35,10 +35,14 @@ def follow(heading):
 
 
 def refund_in_javascript(customer, key):
-    subprocess.run([NODE, "--input-type=module", "-e", f"""
+    done = subprocess.run([NODE, "--input-type=module", "-e", f"""
         import {{ refund }} from "./docs/examples/refund.mjs";
         import {{ Client }} from "./httpapi/typescript/dist/index.js";
-        await refund(new Client({{ timeout: 60 }}), "{customer}", "{key}");"""], cwd=ROOT, check=True)
+        await refund(new Client({{ timeout: 60 }}), "{customer}", "{key}");"""],
+                          cwd=ROOT, text=True, stderr=subprocess.PIPE)
+    print(done.stderr, end="")  # It explains a failure.
+    done.check_returncode()
+    return done.stderr
 
 
 class AWallet(unittest.TestCase):
@@ -59,6 +63,7 @@ class AWallet(unittest.TestCase):
         self.add_a_topic()
         self.rename_the_amount()
         self.take_back_an_hour()
+        shell("bin/oncelog schema remove refund")
         self.correct_a_condition()
         self.refund_under_conditions_on_aliases()
         totals = self.log.meter_statement("wallet").totals
@@ -67,6 +72,8 @@ class AWallet(unittest.TestCase):
         self.stop_for_an_unknown_field()
         self.leave_another_product_alone()
         self.refund_a_part()
+        self.stop_for_a_doubt()
+        self.name_a_skipped_sale()
 
     def start_with_expired_events(self):
         shell("bin/oncelog meter create wallet --topic usage --sum usd --by customer --grants grant")
@@ -93,6 +100,7 @@ class AWallet(unittest.TestCase):
         security = (ROOT / "docs/security.md").read_text()
         schema = re.search("# Who can create credit\n.*?```json\n(.*?)```", security, re.S)[1]
         shell(f"echo '{schema}' | bin/oncelog schema set batch -")
+        shell("""echo '{"required": ["usd"]}' | bin/oncelog schema set refund -""")
         follow("Add a topic")
         self.use("acme/refunded-by-billing", usd=6)
         self.use("/refund/acme/refunded-by-billing", topic="refund", usd=-6)
@@ -105,8 +113,9 @@ class AWallet(unittest.TestCase):
         self.use("bolt/free", cost=50)
         held = self.log.hold("usage", {"customer": "bolt", "usd": 5}, event_id="bolt/held", timestamp=WRONG,
                              limits={"wallet": 0})
-        schema = re.search("# Rename the amount\n.*?```json\n(.*?)```", GUIDE, re.S)[1]
-        for topic in ("usage", "batch"):
+        section = re.search("# Rename the amount\n(.*?)\n#", GUIDE, re.S)[1]
+        for_usage, for_refunds = re.findall("```json\n(.*?)```", section, re.S)
+        for topic, schema in (("usage", for_usage), ("batch", for_usage), ("refund", for_refunds)):
             # A person would be asked about the older refund, which the new schema would reject.
             shell(f"echo '{schema}' | bin/oncelog schema set --yes {topic} -")
         follow("Rename the amount")
@@ -183,7 +192,7 @@ class AWallet(unittest.TestCase):
         self.use("acme/bad", "2026-11-01", usd=2, status=500)
         for conditions in ("'staus!=200'", "'!staus'", "'/payload/status~1x != 200'"):
             self.assertIn("no event in this range has the field", shell(script + conditions, status=1))
-        for command in (script + "status=500 --dry-run", script.replace("-11-", "-10-") + "'status!=200'"):
+        for command in (script + "status=500 coupon", script.replace("-11-", "-10-") + "'status!=200'"):
             with self.subTest(command):
                 self.assertRegex(shell(command), "(?s)no refunds\n.*warning: no event in this range has the field")
         self.expect(acme="79", bolt="10")
@@ -215,6 +224,30 @@ class AWallet(unittest.TestCase):
         printed = shell("bin/oncelog refund --topic usage --since 2026-11-07 --until 2026-11-08 --yes", status=1)
         self.assertIn("1 not refundable", printed)
         self.expect(acme="74", bolt="10")
+
+    def stop_for_a_doubt(self):
+        script = "python3 docs/examples/refund.py 2026-11-08 2026-11-09 "
+        self.use("acme/fine", "2026-11-08", usd=1, status=200, ok=True)
+        self.use("acme/broken", "2026-11-08", usd=2, status=500, ok=False)
+        for arguments, reason in (("status=500 --dry-run", "no flags"), ("-n", "no flags"),
+                                  ("'ok!=True'", "lowercase"), ("'status!=2xx'", "status!=2xx")):
+            with self.subTest(arguments):
+                self.assertRegex(shell(script + arguments, status=1), f"nothing was refunded.*{reason}")
+        self.use("acme/nightly", "2026-11-08", topic="batch", usd=4)
+        with self.subTest("a topic without the field"):
+            self.assertIn("no event in the topic batch", shell(script + "'status!=200'", status=1))
+        self.assertEqual(shell(script + "'status!=200' status"), "refunds: 1, total: 2\n")
+        self.expect(acme="69", bolt="10")
+
+    def name_a_skipped_sale(self):
+        self.log.create_meter("sellers", topics=["usage", "refund"], sum="payout", by="seller", grants="advance")
+        self.use("acme/sale", "2026-11-09", usd=10, seller="bolt", payout=-8)
+        with self.subTest("Python"):
+            self.assertRegex(shell("python3 docs/examples/refund.py 2026-11-09 2026-11-10 2>&1 >/dev/null"),
+                             "acme/sale.*sellers")
+        with self.subTest("JavaScript"):
+            self.assertRegex(refund_in_javascript("acme", "sale"), "acme/sale.*sellers")
+        self.expect(acme="59", bolt="10")
 
 
 unittest.main(warnings="ignore")

@@ -105,7 +105,8 @@ func (n *Node) storeEvents(
 		ingest.MarkUrgent(pieces)
 	}
 	receipts = ingest.NewReceipts(events)
-	if err := n.take(pieces, n.proposer.Reserve); err != nil {
+	admit := func(pieces []*ingest.Piece) error { return n.proposer.Admit(ctx, pieces) }
+	if err := n.take(pieces, admit); err != nil {
 		n.metrics.Publish.Failed(len(events), err)
 		return nil, err
 	}

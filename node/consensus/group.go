@@ -148,6 +148,9 @@ type Config struct {
 	Successors func() []uuid.UUID
 	// WrapLog returns the log that Raft writes to. Tests use it to inject faults.
 	WrapLog func(*raftlog.Log) raft.LogStore
+	// OnApply, if set, is called with the size of the entries that the state machine has just applied, and the time
+	// that it took. It must not block.
+	OnApply func(bytes int, took time.Duration)
 	// TestTick, if set, replaces the log's own time with a test clock's.
 	TestTick func() uint64
 }
@@ -211,7 +214,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	g.Truncation.Log = g.recent
 	fsm := watchedFSM{
 		FSM: g.FSM, store: g.Store, path: g.StorePath, fail: g.Fail,
-		advance: g.advance, busy: &g.busy, installed: &g.installed,
+		advance: g.advance, busy: &g.busy, installed: &g.installed, onApply: g.config.OnApply,
 	}
 	snapshots := raftfsm.NewSnapshots(g.Store)
 	snapshots.Hold = func(index uint64) func() {
@@ -391,6 +394,7 @@ type watchedFSM struct {
 	advance   func()
 	busy      *atomic.Int64
 	installed *atomic.Pointer[time.Time]
+	onApply   func(bytes int, took time.Duration)
 }
 
 // ApplyBatch implements raft.BatchingFSM. It usually takes milliseconds, but work that grows with the
@@ -404,8 +408,19 @@ func (f watchedFSM) ApplyBatch(logs []*raft.Log) []any {
 	defer f.advance()
 	begun := time.Now()
 	responses := f.FSM.ApplyBatch(logs)
-	f.busy.Add(int64(time.Since(begun)))
+	took := time.Since(begun)
+	f.busy.Add(int64(took))
+	if f.onApply != nil {
+		f.onApply(bytesOf(logs), took)
+	}
 	return responses
+}
+
+func bytesOf(logs []*raft.Log) (n int) {
+	for _, entry := range logs {
+		n += len(entry.Data)
+	}
+	return n
 }
 
 // Restore implements raft.FSM.

@@ -24,16 +24,15 @@ const (
 	reservedShare = 64
 	// lightLoadBytes is how many bytes can be ahead of a request before the estimated wait matters, so a
 	// wrong estimate never rejects light loads. It is twice the maximum in flight, so the next
-	// batches are ready when the previous ones are done.
+	// batches are ready when the previous ones are done. On a slow state machine, lightTime lowers it.
 	lightLoadBytes = 2 * maxInFlightBytes
-	// busyBytes is enough to keep the leader busy. The throughput is only measured while at least this
-	// much is pending.
-	busyBytes = maxInFlightBytes
 	// decayTime is the time after which a measurement's weight has dropped to 1/e.
 	decayTime = 4 * time.Second
 	// maxGap limits how much a single wait for a response adds to the measured time, because a lost
-	// leader isn't a slow leader.
-	maxGap = time.Second
+	// leader isn't a slow leader. On a slow state machine, the limit is the time for gapBatches such batches, because
+	// each other node may have had its turn in between.
+	maxGap     = time.Second
+	gapBatches = 8
 	// initialThroughput, in bytes per second, is the assumed throughput at the start. It has the weight of a
 	// measurement that took initialWeight. It is low enough that even a disk with a quarter of
 	// this throughput can store a first burst in time.
@@ -71,7 +70,7 @@ func (p *Proposer) checkCapacity(q *queue, size int64, now, deadline time.Time) 
 	if q == &p.large && !p.fits(q, size, now) && size >= p.claim.bytesAt(now) {
 		p.claim = claim{bytes: size, until: now.Add(claimTime)}
 	}
-	return full.admission.reject(now, full.pending, size, p.permittedWait(q, now, deadline))
+	return full.admission.reject(now, full.pending, size, p.permittedWait(q, now, deadline), p.rateFor(full, now))
 }
 
 // checkOpen returns an error unless the Proposer accepts requests. The caller must hold mu.
@@ -90,10 +89,10 @@ func (p *Proposer) queueInTheWay(q *queue, size int64, now, deadline time.Time) 
 	switch {
 	// The first condition bounds memory. The second bounds the wait: on a slow disk, a request that fits
 	// could still time out in the queue, and its retry would add to the load.
-	case !p.fits(q, size, now), q.takesLongerThan(p.permittedWait(q, now, deadline)):
+	case !p.fits(q, size, now), q.takesLongerThan(p.permittedWait(q, now, deadline), p.rateFor(q, now)):
 		return q
 	// The request would time out before the promises that it must wait for are kept.
-	case len(q.promises) > 0 && p.large.pending > lightLoadBytes && p.promisedBy.After(deadline):
+	case len(q.promises) > 0 && p.large.pending > p.rateFor(&p.large, now).lightBytes() && p.promisedBy.After(deadline):
 		return &p.large
 	}
 	return nil
@@ -106,6 +105,32 @@ func (p *Proposer) permittedWait(q *queue, now, deadline time.Time) time.Duratio
 	}
 	return deadline.Sub(now) / waitShare
 }
+
+// leastRate returns how fast the leader applies large entries at least, or 0 if that is unknown. All nodes apply the same
+// entries, so this node's rate stands for the leader's, unless its last batch has proved that the leader is faster. The
+// caller must hold mu.
+func (p *Proposer) leastRate(now time.Time) rate {
+	return max(p.ApplyRate.recent(now), p.proven.recent(now))
+}
+
+// prove records the rate that a large batch has shown by being stored. The caller must hold mu.
+func (p *Proposer) prove(b *batch, size int64, now time.Time) {
+	// The batches that it has waited for count too. But the sum would be too high, because one had already begun.
+	p.proven = datedRate{rateOf(max(size, p.stored-b.storedBefore), now.Sub(b.begun)), now}
+	p.stored += size
+}
+
+// rateFor returns the rate that limits what a queue accepts. It's never 0. The caller must hold mu.
+func (p *Proposer) rateFor(q *queue, now time.Time) rate {
+	// A batch alone can't show that the state machine is slow, because it may have waited for a disk or a link.
+	if q != &p.large || p.ApplyRate.recent(now) == 0 {
+		return unlimited
+	}
+	return p.leastRate(now)
+}
+
+// lightBytes returns the size of a light load.
+func (r rate) lightBytes() int64 { return r.bytesIn(lightTime, lightLoadBytes) }
 
 // fits reports whether there is memory for another request. The caller must hold mu.
 //
@@ -136,8 +161,8 @@ func (c claim) bytesAt(now time.Time) int64 {
 }
 
 // takesLongerThan reports whether storing the pending pieces will probably take longer than a duration.
-func (q *queue) takesLongerThan(d time.Duration) bool {
-	return q.pending > lightLoadBytes && q.admission.timeFor(q.pending) > d
+func (q *queue) takesLongerThan(d time.Duration, r rate) bool {
+	return q.pending > r.lightBytes() && q.admission.timeFor(q.pending, r) > d
 }
 
 // admission rejects events that would probably wait too long. A limit in bytes isn't enough,
@@ -154,7 +179,7 @@ type admission struct {
 	// bytes is the size of the events stored in the measured seconds. Each measurement adds to both
 	// values and reduces the weight of older measurements.
 	bytes, seconds float64
-	// answeredAt is the time of the latest response. busy means that at least busyBytes were
+	// answeredAt is the time of the latest response. busy means that half of a light load was
 	// pending at that time, so the time until the next response can be measured.
 	answeredAt time.Time
 	busy       bool
@@ -169,10 +194,18 @@ func newAdmission() admission {
 	return admission{bytes: initialThroughput * initialWeight.Seconds(), seconds: initialWeight.Seconds()}
 }
 
-// answered records that a batch of size bytes is done while pending bytes remain.
-func (a *admission) answered(now time.Time, size, pending int64) {
-	if a.busy {
-		took := min(now.Sub(a.answeredAt), maxGap).Seconds()
+// answered records that a batch of size bytes, which has left at begun, is done while pending bytes remain. r is the
+// state machine's rate.
+func (a *admission) answered(begun, now time.Time, size, pending int64, r rate) {
+	// That much keeps the leader busy. On a slow state machine, a single batch is enough.
+	busyBytes := r.lightBytes() / 2
+	if !a.busy && begun.After(a.answeredAt) {
+		a.answeredAt = begun
+	}
+	if a.busy || size >= busyBytes {
+		// Measurements of a faster time would take many slow batches to fade.
+		a.bytes = min(a.bytes, float64(r)*a.seconds)
+		took := min(now.Sub(a.answeredAt), max(maxGap, gapBatches*r.timeFor(size))).Seconds()
 		// Weights decay with time, not per batch, so the estimate adapts equally fast for any size of
 		// batch.
 		keep := math.Exp(-took / decayTime.Seconds())
@@ -183,22 +216,23 @@ func (a *admission) answered(now time.Time, size, pending int64) {
 	a.busy = pending >= busyBytes
 }
 
+// throughput returns the estimated throughput, which can't exceed the state machine's rate r.
+func (a *admission) throughput(r rate) rate { return min(rate(a.bytes/a.seconds), r) }
+
 // timeFor returns the estimated time to store size bytes.
-func (a *admission) timeFor(size int64) time.Duration {
-	return time.Duration(float64(size) * a.seconds / a.bytes * float64(time.Second))
-}
+func (a *admission) timeFor(size int64, r rate) time.Duration { return a.throughput(r).timeFor(size) }
 
 // reject returns an [oncelog.QueueFullError] that tells the client when to retry. The delay is the
 // time to store the events ahead, and the events that were rejected earlier. So clients return one
 // after the other: if all returned together, most would be rejected again. They return a bit early,
 // by up to half of the permitted wait, so that the queue doesn't run empty.
-func (a *admission) reject(now time.Time, ahead, size int64, permitted time.Duration) error {
-	wait := a.timeFor(ahead)
-	storableSince := now.Sub(a.rejectedAt).Seconds() * a.bytes / a.seconds
+func (a *admission) reject(now time.Time, ahead, size int64, permitted time.Duration, r rate) error {
+	wait := a.timeFor(ahead, r)
+	storableSince := now.Sub(a.rejectedAt).Seconds() * float64(a.throughput(r))
 	a.deferredBytes = max(a.deferredBytes-storableSince, 0)
 	a.rejectedAt = now
 	headStart := min(wait, max(permitted, 0)) / 2
-	after := wait + a.timeFor(int64(a.deferredBytes)) - headStart
+	after := wait + a.timeFor(int64(a.deferredBytes), r) - headStart
 	// A client whose delay is capped returns before its turn. Counting its events at each rejection would
 	// make the estimate grow without limit.
 	if after < maxRetryAfter {

@@ -53,6 +53,12 @@
 //     gets one entry at a time, and rests after each (pacing.go). So a check waits for about one large entry.
 //   - Pacing costs bulk about a quarter of its rate, so a node that gets checks rejects excess bulk sooner.
 //
+// These rules protect a slow state machine, for example one that reads the disk for each new event:
+//   - Each node measures how fast it applies large entries. The limits above are in bytes, and shrink with that rate: a
+//     batch or an entry has at most a quarter of a second of work, unless it's one piece, and the log about a second (rate.go).
+//   - Until that rate is known, only the first large requests go to the leader. The others wait for their result, and are
+//     then accepted or rejected (trial.go).
+//
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request
 //     is stored, it is always the first part.
@@ -64,7 +70,7 @@
 //   - An [oncelog.ErrNotApplied] or [oncelog.ErrDiskFull] means that the events aren't stored and never
 //     will be. If they may have been stored, the error is an [oncelog.ErrOutcomeUnknown].
 //   - The memory for events and operations is bounded. A request that doesn't fit, or that would probably
-//     wait too long, immediately fails with an [oncelog.ErrQueueFull].
+//     wait too long, fails with an [oncelog.ErrQueueFull]: immediately, or at the end of a trial.
 //
 // The package doesn't validate events. The function passed to [NewProposer] finds and contacts the
 // leader, and the function passed to [NewSequencer] commits entries. Package raftfsm makes sure

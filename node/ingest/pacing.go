@@ -9,7 +9,7 @@ import (
 
 const (
 	// pacedTime is how long large commands are paced after a check. It bridges the gaps in a steady flow of checks,
-	// while a lone check costs bulk only a quarter of a second.
+	// while a lone check costs bulk only a quarter of a second. It's longer on a slow state machine (see timeToPace).
 	pacedTime = time.Second
 	// The state machine rests for 1/restShare of an entry's work. A longer rest would let more checks through without a
 	// wait, but this one already costs bulk a quarter of its rate.
@@ -20,6 +20,9 @@ const (
 	// maxRest limits the rest. The checks that have piled up share a few commits, however long the entry took, so one
 	// huge or stalled entry must not leave the log idle.
 	maxRest = 50 * time.Millisecond
+	// maxSlowRest is how far that limit rises on a slow state machine. Without its full rest, a follower that is slightly
+	// slower would fall further and further behind, and so would its checks. With more, bulk would time out.
+	maxSlowRest = 500 * time.Millisecond
 	// neededRate is the part of its rate that bulk must reach before no more entries may overlap. Each further entry
 	// can delay a check, so it's just enough to leave about two thirds after the gap: 0.72 × 12/13.
 	neededRate = 0.72
@@ -112,8 +115,8 @@ func (p *pacing) begin(bytes, others int, now time.Time) {
 	p.nextAt = now.Add(estimate + estimate/restShare)
 }
 
-// end records the end of an entry. others is how many are still in flight.
-func (p *pacing) end(bytes, others int, begun, now moment) {
+// end records the end of an entry. others is how many are still in flight. full is how long a full entry usually takes.
+func (p *pacing) end(bytes, others int, begun, now moment, full time.Duration) {
 	p.work += now.busy - max(begun.busy, p.counted) - p.work/recentEntries
 	p.bytes += bytes - p.bytes/recentEntries
 	p.counted = now.busy
@@ -126,7 +129,7 @@ func (p *pacing) end(bytes, others int, begun, now moment) {
 	if p.leastNeeded() == 1 {
 		rest = max(rest, took/gapShare)
 	}
-	p.nextAt = now.at.Add(min(rest, maxRest))
+	p.nextAt = now.at.Add(min(rest, max(maxRest, full/restShare), maxSlowRest))
 	if p.isAlone && work > 0 {
 		copy(p.needed[1:], p.needed[:])
 		p.needed[0] = int(math.Ceil(neededRate * float64(took) / float64(work)))

@@ -104,10 +104,10 @@ func (q *queue) isCrowded() bool {
 	return q.isNear && q.carried > 2 && len(q.pieces) > 0 && q.pieces[0].size() < smallBytes
 }
 
-// dequeue removes pieces from the start of the queue: as many as fit into one command, but at least
+// dequeue removes pieces from the start of the queue: as many as fit into most bytes, but at least
 // one. Holds and their settlements alternate in the queue, but can't share a batch. So dequeue passes
 // over the other kind, or no batch would have more than a few pieces.
-func (q *queue) dequeue() []*Piece {
+func (q *queue) dequeue(most int) []*Piece {
 	first := q.pieces[0]
 	isOther := func(piece *Piece) bool { return piece.isHolds() != first.isHolds() }
 	var passed []*Piece
@@ -119,7 +119,7 @@ func (q *queue) dequeue() []*Piece {
 			continue
 		}
 		size += piece.size()
-		if !first.joins(piece) || size > raftfsm.MaxCommandBytes {
+		if !first.joins(piece) || size > most {
 			// Skipping this piece would let smaller ones overtake it. Promised pieces only join each other,
 			// because only they are retried after their deadline.
 			break

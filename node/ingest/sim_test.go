@@ -28,6 +28,8 @@ type hardware struct {
 	applyRate, writeRate int
 	// queueBytes is 64 MiB by default.
 	queueBytes int64
+	// firstNodeRate, if set, replaces applyRate in what the first node measures. That node doesn't lead.
+	firstNodeRate int
 }
 
 func (h hardware) timeToApply(bytes int) time.Duration {
@@ -50,6 +52,10 @@ type simCluster struct {
 	term   atomic.Pointer[simTerm]
 	isFull atomic.Bool
 	busy   atomic.Int64
+	// rates has what each node measures. The last one leads.
+	rates [3]ApplyRate
+	// stall is a time.Duration that the state machine's next write takes in addition.
+	stall atomic.Int64
 
 	toDisk, toApply chan *simEntry
 	// running has the Proposers, leading the Sequencers and their calls, and stages the log's goroutines.
@@ -102,6 +108,7 @@ func startSim(t *testing.T, h hardware) *simCluster {
 	for i := range c.nodes {
 		session := raftfsm.SessionID{Node: uuid.UUID{byte(i + 1)}, Run: 1}
 		c.nodes[i] = NewProposer(session, c.submit, func() <-chan struct{} { return c.term.Load().ended }, cmp.Or(h.queueBytes, 64<<20))
+		c.nodes[i].ApplyRate = &c.rates[i]
 		c.running.Go(c.nodes[i].Run)
 	}
 	return c
@@ -135,6 +142,7 @@ func (c *simCluster) elect() {
 		return results, nil
 	})
 	term.sequencer.Busy = func() time.Duration { return time.Duration(c.busy.Load()) }
+	term.sequencer.ApplyRate = &c.rates[2]
 	c.leading.Go(term.sequencer.Run)
 	if before := c.term.Swap(term); before != nil {
 		close(before.ended)
@@ -192,8 +200,10 @@ func (c *simCluster) write() {
 func (c *simCluster) apply() {
 	for first := range c.toApply {
 		group, bytes := groupOf(first, c.toApply)
-		time.Sleep(c.timeToApply(bytes))
-		c.busy.Add(int64(c.timeToApply(bytes)))
+		took := c.timeToApply(bytes) + time.Duration(c.stall.Swap(0))
+		time.Sleep(took)
+		c.busy.Add(int64(took))
+		c.noteApplied(bytes, took)
 		for _, entry := range group {
 			raftfsm.Stamp(entry.data, 1)
 			command, err := raftfsm.Decode(entry.data)
@@ -207,6 +217,15 @@ func (c *simCluster) apply() {
 			entry.results <- results
 		}
 	}
+}
+
+func (c *simCluster) noteApplied(bytes int, took time.Duration) {
+	c.rates[2].Note(bytes, took)
+	c.rates[1].Note(bytes, took)
+	if c.firstNodeRate > 0 {
+		took = hardware{applyRate: c.firstNodeRate}.timeToApply(bytes)
+	}
+	c.rates[0].Note(bytes, took)
 }
 
 func (c *simCluster) applyBatch(b raftfsm.Batch) []store.Outcome {
@@ -266,7 +285,7 @@ func (c *simCluster) newRequest(s shape, timeout time.Duration) (pieces []*Piece
 func send(p *Proposer, pieces []*Piece) ([]store.Outcome, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), pieces[0].deadline)
 	defer cancel()
-	if err := p.Reserve(pieces); err != nil {
+	if err := p.Admit(ctx, pieces); err != nil {
 		return nil, err
 	}
 	return p.Send(ctx, pieces)

@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -31,8 +32,9 @@ type track struct {
 	// queue contains the submissions that aren't in an entry yet, in order of arrival.
 	queue []*submission
 	// inFlight is the number of entries whose commit has not returned, and carried the number of
-	// their commands.
+	// their commands. inFlightBytes is their size.
 	inFlight, carried int
+	inFlightBytes     int64
 	// gathering is what the next entry waits for, and alarm signals changed when a wait ends.
 	gathering gathering
 	alarm     *time.Timer
@@ -146,6 +148,14 @@ func (t *track) ready() int {
 	if t.owner.paces(t) {
 		most, wait = t.pacing.entryBytes(), t.pacing.wait(t.inFlight, time.Now())
 	}
+	if t == t.owner.main {
+		r := t.owner.ApplyRate.recent(time.Now())
+		// Even without pacing, the log must stay short, because the first check can come at any time.
+		if t.inFlightBytes >= r.bytesIn(lightTime, math.MaxInt32) {
+			return 0
+		}
+		most = min(most, r.joinedBytes())
+	}
 	n, full := t.fit(most)
 	if !t.mayStart(n, full) {
 		return 0
@@ -164,6 +174,7 @@ func (t *track) take(n int) []*submission {
 	t.pacing.begin(bytesOf(entry), t.inFlight, time.Now())
 	t.inFlight++
 	t.carried += n
+	t.inFlightBytes += int64(bytesOf(entry))
 	t.committers.Add(1)
 	t.gathering = gathering{}
 	t.alarm.Stop()
@@ -226,8 +237,9 @@ func (t *track) end(entry []*submission, results []raftfsm.BatchResult, begun mo
 	defer t.mu.Unlock()
 	t.inFlight--
 	t.carried -= len(entry)
+	t.inFlightBytes -= int64(bytesOf(entry))
 	now := t.owner.now()
-	t.pacing.end(bytesOf(entry), t.inFlight, begun, now)
+	t.pacing.end(bytesOf(entry), t.inFlight, begun, now, t.owner.timeForFullEntry())
 	// With other entries in flight, commits overlap instead of taking turns.
 	if t.inFlight == 0 {
 		c := lastCommit{took: now.at.Sub(begun.at), commands: len(entry) + len(t.queue), bytes: bytesOf(entry) + bytesOf(t.queue)}

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// withDiskReads makes a store take some time for each new event, once a meter skips them. That is the only hook that
+// runs inside a write.
+func withDiskReads(each time.Duration) func(*store.Options) {
+	return func(o *store.Options) {
+		var last uint64
+		o.OnSkipped = func(_ uint32, s oncelog.SkippedUsage) {
+			time.Sleep(time.Duration(s.Position-last) * each)
+			last = s.Position
+		}
+	}
+}
+
+// Each new event costs a disk read, which allows 900 of them a second. One follower is even slower, and must not
+// fall behind. Package ingest tries many more loads.
+func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		perSecond := map[string]time.Duration{"n1": 900, "n2": 900, "n3": 700}
+		nodes := startCluster(t, func(c *Config) {
+			c.RequestTimeout = 10 * time.Second
+			c.store = withDiskReads(time.Second / perSecond[c.Name])
+		})
+		if leader, _ := leaderOf(t, nodes); leader != nodes[0] {
+			handOver(t, leader.Node, "n1")
+		}
+		_, _, err := nodes[0].CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
+		require.NoError(t, err)
+		_, _, err = nodes[0].CreateMeter(t.Context(), oncelog.Meter{Name: "checks", Topics: []string{"usage"}})
+		require.NoError(t, err)
+		awaitMeter(t, nodes[0].Node, "calls")
+		awaitMeter(t, nodes[0].Node, "checks")
+
+		var clients sync.WaitGroup
+		var stored, rejected, timedOut, failedChecks atomic.Int64
+		const length = 30 * time.Second
+		running, stop := context.WithTimeout(t.Context(), length)
+		defer stop()
+		for i := range 16 {
+			clients.Go(func() {
+				for batch, pause := 0, time.Second; sleep.For(running, pause); batch++ {
+					events := make([]oncelog.Event, 1000)
+					for j := range events {
+						events[j] = someEvent(fmt.Sprintf("publisher-%02d-batch-%04d-event-%04d-of-a-backfill", i, batch, j))
+					}
+					_, err := nodes[i%3].publish(t.Context(), events)
+					pause = 0
+					switch full, isFull := errors.AsType[*oncelog.QueueFullError](err); {
+					case isFull:
+						rejected.Add(1)
+						pause = full.RetryAfter
+					case err != nil:
+						timedOut.Add(1)
+					default:
+						stored.Add(int64(len(events)))
+					}
+				}
+			})
+		}
+		for i := 0; sleep.For(running, 200*time.Millisecond); i++ {
+			clients.Go(func() {
+				e := someEvent(fmt.Sprint("check-", i))
+				e.Topic, e.Timestamp, e.Limits = "usage", time.Now(), oncelog.Limits{"checks": "1000"}
+				if _, err := nodes[i%3].Publish(t.Context(), e); err != nil {
+					failedChecks.Add(1)
+				}
+			})
+		}
+		clients.Wait()
+		assert.Zero(t, failedChecks.Load(), "checks that have failed")
+		assert.Zero(t, timedOut.Load(), "batches that have timed out")
+		assert.Positive(t, rejected.Load(), "batches that were rejected")
+		assert.Greater(t, float64(stored.Load())/length.Seconds(), 600.0, "events per second")
+	})
+}

@@ -50,6 +50,13 @@ func (c class) mark(command []byte) {
 	}
 }
 
+// hasHoldsOrSettlements reports whether a command that a node has submitted has holds, or is a check without limits,
+// which only an urgent request can be.
+func hasHoldsOrSettlements(command []byte) bool {
+	kind := raftfsm.KindOf(command)
+	return kind == raftfsm.KindHolds || kind == raftfsm.KindMixed && classOfCommand(command) == classCheck
+}
+
 // classOfCommand returns the class of a command that a node has submitted.
 func classOfCommand(command []byte) class {
 	marked := class(raftfsm.StampOf(&raft.Log{Type: raft.LogCommand, Data: command}))

@@ -34,7 +34,7 @@
 //     So entries grow with the load, and a lone publisher never waits for a timer.
 //   - If the last commit carried many small events, the next entry also waits up to 2 ms for their
 //     publishers to send more. Otherwise, the publishers would split into groups that take turns, and each
-//     group would pay for a commit. One or two commands may be a single client's, so they cause no wait (gather.go).
+//     group would pay for a commit. A lone command causes no wait, and neither do a client's holds and settlements (gather.go).
 //   - If all followers are far away, waiting for an entry in flight would add a long round trip. Up to 16
 //     entries can then be in flight, including small ones. Package consensus measures the distance.
 //

@@ -33,13 +33,18 @@ type lastCommit struct {
 	took   time.Duration
 	// commands and bytes include what was queued during the commit.
 	commands, bytes int
+	// hasHolds means that one of these commands has holds or settlements.
+	hasHolds bool
 }
 
 // gatherAfter returns what the entry after a commit waits for.
 func gatherAfter(c lastCommit, now time.Time) gathering {
-	// A single command may be the batch of a lone publisher, whose next one has no others to join. Two may be its
-	// holds and its settlements, which are faster in turns: the client then works on one while the other is committed.
-	if c.events < crowdEvents || c.commands <= 2 || c.bytes > crowdBytes {
+	// A single command may be the batch of a lone publisher, whose next one has no others to join.
+	if c.events < crowdEvents || c.commands == 1 || c.bytes > crowdBytes {
+		return gathering{}
+	}
+	// A client's holds and its settlements are faster in turns: it then works on one while the other is committed.
+	if c.commands == 2 && c.hasHolds {
 		return gathering{}
 	}
 	// A longer wait than a commit would cost more time than it saves.

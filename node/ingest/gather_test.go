@@ -59,7 +59,7 @@ func TestALightLoadWaitsForNothing(t *testing.T) {
 
 func TestAClientsHoldsAndSettlementsDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
-	require.Zero(t, gatherAfter(lastCommit{events: 32, commands: 2, bytes: 20_000, took: commitTime}, time.Now()))
+	require.Zero(t, gatherAfter(lastCommit{events: 32, commands: 2, bytes: 20_000, took: commitTime, hasHolds: true}, time.Now()))
 }
 
 func TestGatheringEndsWhenTheCrowdHasLeft(t *testing.T) {

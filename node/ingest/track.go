@@ -50,6 +50,8 @@ type track struct {
 // submission is one command waiting to be committed.
 type submission struct {
 	command []byte
+	// hasHolds is what hasHoldsOrSettlements has returned before the commit, which overwrites the command's class.
+	hasHolds bool
 	// result is set before done is closed, once the entry has a result.
 	result raftfsm.BatchResult
 	done   chan struct{}
@@ -71,7 +73,7 @@ func (t *track) wake() {
 }
 
 func (t *track) submit(command []byte) ([]store.Outcome, error) {
-	waiting := &submission{command: command, done: make(chan struct{})}
+	waiting := &submission{command: command, hasHolds: hasHoldsOrSettlements(command), done: make(chan struct{})}
 	entry, err := t.enqueue(waiting)
 	if err != nil {
 		return nil, err
@@ -243,6 +245,7 @@ func (t *track) end(entry []*submission, results []raftfsm.BatchResult, begun mo
 	// With other entries in flight, commits overlap instead of taking turns.
 	if t.inFlight == 0 {
 		c := lastCommit{took: now.at.Sub(begun.at), commands: len(entry) + len(t.queue), bytes: bytesOf(entry) + bytesOf(t.queue)}
+		c.hasHolds = haveHolds(entry) || haveHolds(t.queue)
 		for _, r := range results {
 			c.events += len(r.Outcomes)
 		}
@@ -251,6 +254,10 @@ func (t *track) end(entry []*submission, results []raftfsm.BatchResult, begun mo
 	if t.ready() > 0 {
 		t.changed.Signal()
 	}
+}
+
+func haveHolds(submissions []*submission) bool {
+	return slices.ContainsFunc(submissions, func(s *submission) bool { return s.hasHolds })
 }
 
 func bytesOf(submissions []*submission) (n int) {

@@ -152,8 +152,7 @@ func (t *track) ready() int {
 	}
 	if t == t.owner.main {
 		r := t.owner.ApplyRate.recent(time.Now())
-		// Even without pacing, the log must stay short, because the first check can come at any time.
-		if t.inFlightBytes >= r.bytesIn(lightTime, math.MaxInt32) {
+		if t.isLogTooLong(r) {
 			return 0
 		}
 		most = min(most, r.joinedBytes())
@@ -167,6 +166,16 @@ func (t *track) ready() int {
 		return 0
 	}
 	return n
+}
+
+// isLogTooLong reports whether the next entry must wait because of the work in flight. That applies even without pacing,
+// because the first check can come at any time. The caller must hold mu.
+func (t *track) isLogTooLong(r rate) bool {
+	// Small entries never make the rate known, so with distant followers, they could stay limited to leastBytes.
+	if r == 0 && bytesOf(t.queue) < sampleBytes {
+		return false
+	}
+	return t.inFlightBytes >= r.bytesIn(lightTime, math.MaxInt32)
 }
 
 // take removes the commands of an entry from the queue. The caller must hold mu, and then send the entry.

@@ -1,6 +1,7 @@
 package pace
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -21,11 +23,16 @@ type outliers struct {
 
 func (o outliers) String() string { return fmt.Sprintf("%g%% take %s", 100*o.share, o.took) }
 
+// freezes describes a disk that stops for some length of time at the start of each period.
+type freezes struct{ length, period time.Duration }
+
 // timedDisk passes each of its writes to a real Timer. It has its own clock, because a day has up to 86 million writes.
 type timedDisk struct {
 	outliers
-	timer  *Timer
-	random *rand.Rand
+	freezes     freezes
+	freezesFrom time.Duration
+	timer       *Timer
+	random      *rand.Rand
 	// every is the time between two requests. Requests that arrive during a write share the next one.
 	every time.Duration
 	// next is when the write in progress ends, or else when the next one begins.
@@ -60,6 +67,9 @@ func (d *timedDisk) runRound() {
 		d.next = d.now + ms/2
 		if d.random.Float64() < d.share {
 			d.next = d.now + d.took
+		}
+		if f := d.freezes; f.period > 0 {
+			d.next = max(d.next, d.freezesFrom+(d.now-d.freezesFrom).Truncate(f.period)+f.length)
 		}
 	}
 	d.now = end
@@ -118,7 +128,9 @@ func (s *site) look(all []*timedDisk) {
 func TestOutliersOfEqualDisksAreNoFault(t *testing.T) {
 	t.Parallel()
 	days, _ := strconv.Atoi(os.Getenv("ONCELOG_DAYS"))
-	for _, o := range []outliers{{0.05, 30 * ms}, {0.01, 60 * ms}, {0.01, 200 * ms}, {0.001, 100 * ms}, {0.001, 500 * ms}} {
+	for _, o := range []outliers{
+		{0.05, 30 * ms}, {0.01, 60 * ms}, {0.01, 200 * ms}, {0.001, 100 * ms}, {0.001, 500 * ms}, {0.001, time.Second},
+	} {
 		for _, perSecond := range []int{1, 10, 100, 1000} {
 			t.Run(fmt.Sprintf("%s at %d a second", o, perSecond), func(t *testing.T) {
 				all, one, two := newDisks(o, perSecond), newSite(ms), newSite(64*ms)
@@ -134,52 +146,59 @@ func TestOutliersOfEqualDisksAreNoFault(t *testing.T) {
 	}
 }
 
-func TestHowSoonASlowDiskIsFound(t *testing.T) {
+// A change of the rule for outliers must pass all of these cases, and the test above. Add the case that it's made for.
+func TestWhichDisksAreSlow(t *testing.T) {
 	t.Parallel()
+	const never = 0
+	noise := outliers{0.02, 30 * ms}
 	for _, test := range []struct {
-		fault             outliers
-		perSecond, rounds int
+		// All disks have common. The leader's disk gets the fault or the freezes, or writes ten times as often.
+		common, fault outliers
+		freezes       freezes
+		writesMore    bool
+		perSecond     int
+		// rounds is how soon the leader must hand over.
+		rounds int
 	}{
-		{outliers{1, 50 * ms}, 200, 3},
-		{outliers{1, 500 * ms}, 200, 3},
-		{outliers{1, time.Minute}, 200, 3},
-		{outliers{0.2, 100 * ms}, 200, 3},
-		{outliers{1, 50 * ms}, 2, 3},
+		{fault: outliers{1, 50 * ms}, perSecond: 200, rounds: 3},
+		{fault: outliers{1, 500 * ms}, perSecond: 200, rounds: 3},
+		{fault: outliers{1, time.Minute}, perSecond: 200, rounds: 3},
+		{fault: outliers{0.2, 100 * ms}, perSecond: 200, rounds: 3},
+		{fault: outliers{1, 50 * ms}, perSecond: 2, rounds: 3},
+		{freezes: freezes{1900 * ms, 6 * time.Second}, perSecond: 200, rounds: 7},
 		// At first, these look like outliers.
-		{outliers{1, 50 * ms}, 1, 5},
-		{outliers{0.01, 400 * ms}, 200, 20},
+		{fault: outliers{1, 50 * ms}, perSecond: 1, rounds: 5},
+		{fault: outliers{0.01, 400 * ms}, perSecond: 200, rounds: 20},
+		{freezes: freezes{time.Second, 3 * time.Second}, perSecond: 200, rounds: 12},
+		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 10, rounds: 12},
+		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 200, rounds: 12},
+		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 1000, rounds: 12},
+		{common: noise, freezes: freezes{400 * ms, 1200 * ms}, perSecond: 200, rounds: 15},
+		// These are no faults.
+		{common: outliers{0.01, 100 * ms}, writesMore: true, perSecond: 10, rounds: never},
+		{common: outliers{0.002, time.Second}, writesMore: true, perSecond: 10, rounds: never},
+		{common: noise, freezes: freezes{time.Second, 30 * time.Second}, perSecond: 200, rounds: never},
 	} {
-		all, s := newDisks(outliers{}, test.perSecond), newSite(ms)
-		for range keptRounds {
+		all, s := newDisks(test.common, test.perSecond), newSite(ms)
+		if test.writesMore {
+			all[0].every /= 10
+		}
+		before := keptRounds
+		if test.common.share > 0 {
+			before = fadingRounds // a tally that is full of outliers must not hide the fault
+		}
+		for range before {
 			runRound(all, s)
 		}
-		all[0].outliers = test.fault
-		for range test.rounds {
+		all[0].outliers, all[0].freezes = cmp.Or(test.fault, test.common), test.freezes
+		all[0].freezesFrom = all[0].now
+		for range cmp.Or(test.rounds, 600) {
 			runRound(all, s)
 		}
-		require.Equal(t, 1, s.handovers, "%s at %d a second", test.fault, test.perSecond)
-	}
-}
-
-func TestStallsOfTwoSecondsAreNotOutliers(t *testing.T) {
-	t.Parallel()
-	all, s := newDisks(outliers{}, 200), newSite(ms)
-	for i := range keptRounds + 7 {
-		all[0].outliers = outliers{}
-		if i == keptRounds || i == keptRounds+6 {
-			all[0].outliers = outliers{1, 1900 * ms}
+		if test.rounds == never {
+			assert.Zero(t, s.alarms, "%+v", test)
+			continue
 		}
-		runRound(all, s)
+		assert.Equal(t, 1, s.handovers, "%+v", test)
 	}
-	require.Equal(t, 1, s.handovers)
-}
-
-func TestALeaderIsNotSlowBecauseItWritesMoreOften(t *testing.T) {
-	t.Parallel()
-	all, s := newDisks(outliers{0.01, 100 * ms}, 10), newSite(ms)
-	all[0].every /= 10
-	for range 600 {
-		runRound(all, s)
-	}
-	require.Zero(t, s.alarms)
 }

@@ -89,10 +89,7 @@ func (t *Timer) add(took time.Duration) {
 	s.sum += float64(took)
 	s.squares += float64(took) * float64(took)
 
-	t.tally.Writes++
-	if took > t.scale.Floor {
-		t.tally.Long++
-	}
+	t.tally.add(took, t.scale)
 	t.streak = t.streak.with(took, t.scale)
 	if t.streak.isComplete(t.scale) {
 		t.streakAt = t.ended

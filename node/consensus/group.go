@@ -92,6 +92,8 @@ type Group struct {
 	proposals  proposals
 	// lastLeader is the last leader that this node has known, or nil.
 	lastLeader atomic.Pointer[uuid.UUID]
+	// lastComeback is nil until such a leader stands for election again.
+	lastComeback atomic.Pointer[comeback]
 	// busy is what Busy returns, in nanoseconds.
 	busy atomic.Int64
 	// votes passes the durations of votes to followLeader.
@@ -148,6 +150,8 @@ type Config struct {
 	Successors func() []uuid.UUID
 	// WrapLog returns the log that Raft writes to. Tests use it to inject faults.
 	WrapLog func(*raftlog.Log) raft.LogStore
+	// WriteTime, if set, returns how long the latest writes to the log have taken.
+	WriteTime func() time.Duration
 	// OnApply, if set, is called with the size of the entries that the state machine has just applied, and the time
 	// that it took. It must not block.
 	OnApply func(bytes int, took time.Duration)

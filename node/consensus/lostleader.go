@@ -41,6 +41,8 @@ type lossReport struct {
 	Index uint64 `json:"index"`
 	// Regressed means that the voter's votes are restricted (regression.go). Versions up to 0.10.0 don't send it.
 	Regressed bool `json:"regressed,omitempty"`
+	// TooSlow means that the voter's disk is too slow for an election (reelection.go). Versions up to 0.11.0 don't send it.
+	TooSlow bool `json:"too_slow,omitempty"`
 }
 
 // watchLeader starts an election as soon as the voters agree that the leader is lost, until ctx
@@ -184,6 +186,7 @@ func (g *Group) ServeLostLeader(ctx context.Context, body []byte) rpc.Reply {
 	report := func(ctx context.Context, lost lostLeader) (lossReport, error) {
 		r := g.report(ctx, lost)
 		r.Regressed = g.isRegressed()
+		r.TooSlow = g.votesTooSlowly()
 		return r, nil
 	}
 	return rpc.HandleJSON(report)(ctx, body)

@@ -186,7 +186,8 @@ func (n *simNode) start() {
 		Cluster: func() uuid.UUID { return n.world.cluster }, Timing: n.world.timing,
 		Layer: simStreams{r.streams, n}, Streams: r.streams, Addresses: simAddresses{n.world},
 		Client: &rpc.Client{Transport: simCalls{n}}, Dial: n.dial,
-		WrapLog: func(l *raftlog.Log) raft.LogStore { return l },
+		WriteTime: func() time.Duration { return time.Duration(n.disk.slowSync.Load()) },
+		WrapLog:   func(l *raftlog.Log) raft.LogStore { return l },
 	}))
 	r.group.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if o.Data == raft.Leader {

@@ -66,6 +66,10 @@ type judge struct {
 	choice *choice
 	// tenure is empty unless this node leads.
 	tenure tenure
+	// ledAt is when this node last led. distance is from the last rounds in which it didn't, because a link that the
+	// leader's work has clogged looks like a long one.
+	ledAt    time.Time
+	distance time.Duration
 }
 
 // tenure describes the time since a node became the leader.
@@ -73,8 +77,8 @@ type tenure struct {
 	rounds int
 	// beganBadly is set if another voter was much better in one of the first provingRounds.
 	beganBadly bool
-	// distance is from the rounds before, because a link that the leader's work has clogged looks like a long one.
-	distance time.Duration
+	// clogged counts those of them in which its round trips took much longer than its distance explains.
+	clogged int
 }
 
 // choice describes a node at the time when a person named it as the leader.
@@ -93,12 +97,7 @@ type choice struct {
 func (j *judge) step(o observation) decision {
 	j.observe(o)
 	if !o.leads {
-		j.tenure = tenure{}
 		return decision{}
-	}
-	j.tenure.rounds++
-	if j.tenure.distance == 0 {
-		j.tenure.distance = j.history.distance(j.self)
 	}
 	better := j.betterLeaders()
 	if len(better) == 0 {
@@ -143,7 +142,24 @@ func (j *judge) observe(o observation) {
 		}
 	}
 	j.observeChoice(o)
+	j.observeTenure(o)
 	j.previous = o
+}
+
+func (j *judge) observeTenure(o observation) {
+	// After a brief loss of its lease, a leader's history still has its own clogged links.
+	if j.distance == 0 || o.at.Sub(j.ledAt) > keptRounds*o.round.Round {
+		j.distance = j.history.distance(j.self)
+	}
+	if !o.leads {
+		j.tenure = tenure{}
+		return
+	}
+	j.ledAt = o.at
+	j.tenure.rounds++
+	if j.tenure.rounds <= provingRounds && o.round.estimate(j.self, noDisks).trip > j.distance+o.round.Floor {
+		j.tenure.clogged++
+	}
 }
 
 func (j *judge) observeChoice(o observation) {
@@ -234,7 +250,8 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 
 // hasNewFault reports whether this node has led well, but now misses a voter, or is slow in every round.
 func (j *judge) hasNewFault(successor uuid.UUID) bool {
-	if j.tenure.beganBadly {
+	// If all links are narrow, no voter may have seemed much better, although the leader's work was already filling them.
+	if j.tenure.beganBadly || j.tenure.clogged >= badRounds {
 		return false
 	}
 	slow := j.history.last(mostRounds).slowRounds(j.self, successor)
@@ -243,7 +260,7 @@ func (j *judge) hasNewFault(successor uuid.UUID) bool {
 
 // isDistant reports whether distance alone makes this node much slower than its successor.
 func (j *judge) isDistant(successor uuid.UUID) bool {
-	return j.tenure.distance > max(j.history.latest().Floor, factor*j.history.distance(successor))
+	return j.distance > max(j.history.latest().Floor, factor*j.history.distance(successor))
 }
 
 // isAsChosen reports whether a person has named this node as the leader, and it hasn't become much worse since then.

@@ -21,6 +21,8 @@ var scale = ScaleOf(500 * ms)
 type machine struct {
 	// disk is how long a write takes, and delay is added to each round trip.
 	disk, delay time.Duration
+	// narrow is what a large probe takes in addition, on all links of the node.
+	narrow time.Duration
 	// stall is added to everything that the node does.
 	stall time.Duration
 	// loss is the chance that a link of the node has to resend a packet in a round.
@@ -153,6 +155,7 @@ func (w *world) measure(m []machine, i int) {
 	for j, id := range w.ids {
 		least := ms/2 + m[i].delay + m[j].delay
 		link := Link{Least: least, Trip: least + m[i].stall + m[j].stall + w.random.Duration(2*ms)}
+		link.Trip += max(m[i].narrow, m[j].narrow)
 		if w.random.Float64() < m[i].loss+m[j].loss {
 			link.Trip += 200 * ms
 		}

@@ -13,6 +13,7 @@ func (n *Node) newPace() *pace.Watch {
 	return pace.New(pace.Config{
 		Self: n.group.Self, Scale: n.config.paceScale(), Group: n.group, Disk: n.writes, Probes: probes, Reports: reports,
 		MayLead: n.mayLead, Copied: n.copied, NameOf: n.cluster.NameOf,
+		IsWaiting:       func() bool { return n.proposer.PendingBytes() > 0 },
 		DisableHandover: n.config.DisableSlowHandover, Logger: n.config.Logger,
 	})
 }

@@ -16,6 +16,8 @@ type findings struct {
 	// history is empty in a cluster of one.
 	history history
 	slow    map[uuid.UUID]*oncelog.Slowness
+	// hasLostLink is about any two voters, in the last round.
+	hasLostLink bool
 	// missed, wait and restUntil are about this node. The last two are for its Report.
 	missed    []uuid.UUID
 	wait      *oncelog.HandoverWait
@@ -24,7 +26,7 @@ type findings struct {
 
 func newFindings(j *judge, d decision) *findings {
 	f := &findings{
-		history: j.history, slow: make(map[uuid.UUID]*oncelog.Slowness),
+		history: j.history, slow: make(map[uuid.UUID]*oncelog.Slowness), hasLostLink: j.history.latest().hasLostLink(),
 		missed: j.history.missed(j.self), wait: d.wait, restUntil: j.triedAt.Add(restTime),
 	}
 	for _, id := range j.history.latest().voters {

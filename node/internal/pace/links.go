@@ -39,9 +39,21 @@ func (r round) hasMajorityWithout(id, left uuid.UUID) bool {
 // runs reports whether a voter is known to run, because it has reported or another one reaches it.
 func (r round) runs(id uuid.UUID) bool { return r.has(id) || r.reached(id) > 1 }
 
-// isBroken reports whether two voters both run, but keep failing to reach each other.
+// fails reports whether two voters both run, but don't reach each other.
+func (r round) fails(a, b uuid.UUID) bool {
+	return r.isLost(r.link(a, b).Trip) && r.runs(a) && r.runs(b)
+}
+
+// hasLostLink reports whether any link fails.
+func (r round) hasLostLink() bool {
+	return slices.ContainsFunc(r.voters, func(a uuid.UUID) bool {
+		return slices.ContainsFunc(r.voters, func(b uuid.UUID) bool { return r.fails(a, b) })
+	})
+}
+
+// isBroken reports whether the link between two voters keeps failing.
 func (h history) isBroken(a, b uuid.UUID) bool {
-	return h.lately(func(r round) bool { return r.isLost(r.link(a, b).Trip) && r.runs(a) && r.runs(b) })
+	return h.lately(func(r round) bool { return r.fails(a, b) })
 }
 
 // carriesSmallPackets reports whether one of two voters loses its probes, but still gets the other's reports. Both must

@@ -18,9 +18,15 @@ const (
 	doubtfulProbes = 50
 )
 
-// fullPacket is the body of about one probe per round, because a link with a wrong MTU only drops packets of full size.
-// It also fills a jumbo frame, which has about 9,000 bytes.
-var fullPacket = make([]byte, 10_000)
+// A link with a wrong MTU only drops packets of full size, so about one probe per round has one of these bodies. The
+// second also fills a jumbo frame, which has about 9,000 bytes.
+var (
+	fullPacket  = make([]byte, 2000)
+	jumboPacket = make([]byte, 10_000)
+)
+
+// jumboRounds is the interval of jumboPacket in an idle cluster, where it would otherwise be most of the traffic.
+const jumboRounds = 15
 
 // peer is another voter.
 type peer struct {
@@ -33,14 +39,18 @@ type peer struct {
 
 // probe times calls to a voter until ctx ends.
 func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
-	var paddedAt, doubtUntil time.Time
+	var paddedAt, jumboAt, doubtUntil time.Time
 	var previous time.Duration
 	for ctx.Err() == nil {
 		var body []byte
 		if time.Since(paddedAt) >= w.Scale.Round*3/4 {
-			body, paddedAt = fullPacket, time.Now()
+			body, paddedAt = w.padding(jumboAt), time.Now()
 		}
 		took, ok := w.roundTrip(ctx, id, body, trips)
+		// After a failure, a smaller probe would look like a recovery.
+		if ok && len(body) == len(jumboPacket) {
+			jumboAt = paddedAt
+		}
 		// A distant voter's probes are all slow, so only a jump is a reason to look closer. After a failure, that also
 		// shows a recovery sooner.
 		if ok && previous > 0 && (took-previous).Abs() > w.Scale.Floor {
@@ -52,12 +62,26 @@ func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
 			w.awaitRound(ctx)
 		case time.Now().Before(doubtUntil):
 			w.pause(ctx, doubtfulProbes)
-		case w.Disk.Read().Age < keptRounds*w.Scale.Round:
+		case w.hasWritten():
 			w.pause(ctx, busyProbes)
 		default:
 			w.awaitRound(ctx)
 		}
 	}
+}
+
+// hasWritten reports whether this node has written to its log in the last rounds.
+func (w *Watch) hasWritten() bool { return w.Disk.Read().Age < keptRounds*w.Scale.Round }
+
+// padding returns the body of a large probe. jumboAt is when a jumboPacket last got through.
+func (w *Watch) padding(jumboAt time.Time) []byte {
+	// If the path to the leader drops a write, no log sees it, and only the node where it waits knows of it.
+	isIdle := !w.hasWritten() && !w.IsWaiting() && w.Group.LastIndex() <= w.Group.CommitIndex()
+	// Once any link fails, all must get the same probes, or a voter's other links would seem better than they are.
+	if isIdle && !w.findings.Load().hasLostLink && time.Since(jumboAt) < jumboRounds*w.Scale.Round {
+		return fullPacket
+	}
+	return jumboPacket
 }
 
 // roundTrip sends one probe, and records its duration. A failed probe counts as a whole round.

@@ -37,6 +37,8 @@ type Config struct {
 	Probes, Reports *rpc.Client
 	// MayLead reports whether this node could take over now.
 	MayLead func() bool
+	// IsWaiting reports whether this node has accepted a write that has no result yet.
+	IsWaiting func() bool
 	// Copied returns a number that grows while a follower's copy of the store advances.
 	Copied func() float64
 	NameOf func(uuid.UUID) string

@@ -25,7 +25,10 @@ type network struct {
 	ids     []uuid.UUID
 	watches []*Watch
 	leader  atomic.Int64
-	calls   atomic.Int64
+	// calls counts the calls, and bytes the size of their requests.
+	calls, bytes atomic.Int64
+	// isWaiting means that a node has a write without a result.
+	isWaiting [3]atomic.Bool
 	// trip returns how long a call between two nodes takes.
 	trip atomic.Pointer[func(a, b, size int) time.Duration]
 }
@@ -55,6 +58,7 @@ func (m member) Yield(_ context.Context, successors []uuid.UUID, _ bool) error {
 
 func (m member) Call(ctx context.Context, to uuid.UUID, method rpc.Method, body []byte) (rpc.Reply, error) {
 	m.calls.Add(1)
+	m.bytes.Add(int64(len(body)))
 	other := slices.Index(m.ids, to)
 	select {
 	case <-time.After((*m.trip.Load())(m.index, other, len(body))):
@@ -80,7 +84,8 @@ func withNetwork(t *testing.T, voters int, isBusy bool, test func(t *testing.T, 
 				Self: n.ids[i], Scale: scale, Group: m, Disk: NewTimer(scale),
 				Probes: &rpc.Client{Transport: m}, Reports: &rpc.Client{Transport: m},
 				MayLead: func() bool { return true }, Copied: func() float64 { return 0 },
-				NameOf: uuid.UUID.String, Logger: slog.New(slog.DiscardHandler),
+				IsWaiting: n.isWaiting[i].Load,
+				NameOf:    uuid.UUID.String, Logger: slog.New(slog.DiscardHandler),
 			}))
 		}
 		ctx, stop := context.WithCancel(t.Context())

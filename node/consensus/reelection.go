@@ -32,7 +32,7 @@ type comeback struct {
 
 // noteCandidate records a request for this node's vote, if it's a comeback. term is this node's own.
 func (g *Group) noteCandidate(request *raft.RequestVoteRequest, term uint64) {
-	// This node has probably stood in that term itself, and a split vote is no comeback.
+	// This node has probably stood in that term itself, and a split vote doesn't count.
 	if request.Term <= term {
 		return
 	}

@@ -53,7 +53,7 @@
 //     gets one entry at a time, and rests after each (pacing.go). So a check waits for about one large entry.
 //   - Pacing costs bulk about a quarter of its rate, so a node that gets checks rejects excess bulk sooner.
 //
-// These rules protect a slow state machine, for example one that reads the disk for each new event:
+// These rules protect a slow state machine, which may have to read the disk for each new event:
 //   - Each node measures how fast it applies large entries. The limits above are in bytes, and shrink with that rate: a
 //     batch or an entry has at most a quarter of a second of work, unless it's one piece, and the log about a second (rate.go).
 //   - Until that rate is known, only the first large requests go to the leader. The others wait for their result, and are

@@ -20,7 +20,7 @@ const (
 	lightTime = time.Second
 	// leastBytes is the floor of these limits, and their value until the rate is known.
 	leastBytes = 64 << 10
-	// sampleBytes is the size from which a write measures the rate, and not the fixed cost of a write. Commands that are
+	// sampleBytes is the smallest write that counts. A smaller write mostly measures fixed costs. Commands that are
 	// joined up to leastBytes reach it, so a rate that is too low corrects itself.
 	sampleBytes = leastBytes / 2
 	// recentSamples is how many writes the rate covers. With more, it would notice a slowdown later.

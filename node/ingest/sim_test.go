@@ -54,7 +54,7 @@ type simCluster struct {
 	busy   atomic.Int64
 	// rates has what each node measures. The last one leads.
 	rates [3]ApplyRate
-	// stall is a time.Duration that the state machine's next write takes in addition.
+	// stall is a time.Duration that delays the state machine's next write.
 	stall atomic.Int64
 
 	toDisk, toApply chan *simEntry

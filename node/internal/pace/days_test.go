@@ -174,7 +174,7 @@ func TestWhichDisksAreSlow(t *testing.T) {
 		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 200, rounds: 12},
 		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 1000, rounds: 12},
 		{common: noise, freezes: freezes{400 * ms, 1200 * ms}, perSecond: 200, rounds: 15},
-		// These are no faults.
+		// These aren't faults.
 		{common: outliers{0.01, 100 * ms}, writesMore: true, perSecond: 10, rounds: never},
 		{common: outliers{0.002, time.Second}, writesMore: true, perSecond: 10, rounds: never},
 		{common: noise, freezes: freezes{time.Second, 30 * time.Second}, perSecond: 200, rounds: never},

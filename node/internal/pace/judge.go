@@ -66,7 +66,7 @@ type judge struct {
 	choice *choice
 	// tenure is empty unless this node leads.
 	tenure tenure
-	// ledAt is when this node last led. distance is from the last rounds in which it didn't, because a link that the
+	// ledAt is when this node last led. distance is from its last rounds as a follower, because a link that the
 	// leader's work has clogged looks like a long one.
 	ledAt    time.Time
 	distance time.Duration
@@ -77,7 +77,7 @@ type tenure struct {
 	rounds int
 	// beganBadly is set if another voter was much better in one of the first provingRounds.
 	beganBadly bool
-	// clogged counts those of them in which its round trips took much longer than its distance explains.
+	// clogged counts how many of those rounds had round trips that took much longer than its distance explains.
 	clogged int
 }
 

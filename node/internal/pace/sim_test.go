@@ -21,7 +21,7 @@ var scale = ScaleOf(500 * ms)
 type machine struct {
 	// disk is how long a write takes, and delay is added to each round trip.
 	disk, delay time.Duration
-	// narrow is what a large probe takes in addition, on all links of the node.
+	// narrow delays the large probes on all links of the node.
 	narrow time.Duration
 	// stall is added to everything that the node does.
 	stall time.Duration

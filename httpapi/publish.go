@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -202,6 +203,7 @@ func (s *Server) publishEvents(ctx context.Context, events []oncelog.Event) ([]o
 
 // publishWith publishes events and checks that there is a receipt for each.
 func publishWith(ctx context.Context, publish publishFunc, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	notePublished := lostreply.Prepare(ctx, events)
 	receipts, err := publish(ctx, events)
 	if err != nil {
 		return nil, asUnknown(err)
@@ -209,6 +211,7 @@ func publishWith(ctx context.Context, publish publishFunc, events []oncelog.Even
 	if len(receipts) != len(events) {
 		return nil, fmt.Errorf("the log returned %d receipts for %d events", len(receipts), len(events))
 	}
+	notePublished()
 	return receipts, nil
 }
 
@@ -219,9 +222,11 @@ func (s *Server) enqueue(
 ) error {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
+	notePublished := lostreply.Prepare(ctx, events)
 	if err := s.cfg.Log.Enqueue(ctx, events); err != nil {
 		return asUnknown(err)
 	}
+	notePublished()
 	w.Header()["Preference-Applied"] = []string{"respond-async"}
 	s.write(w, http.StatusAccepted, contentType, response)
 	return nil

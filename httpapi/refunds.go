@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -46,10 +47,15 @@ func (s *Server) makeRefund(ctx context.Context, r *http.Request, refund oncelog
 	if refund.DryRun {
 		return s.node.RefundAs(ctx, refund, mayReadMeter)
 	}
-	err = withinGrant(ctx, s.backend, []oncelog.Event{{Topic: refund.To}}, func() error {
+	events := []oncelog.Event{{Topic: refund.To}}
+	notePublished := lostreply.Prepare(ctx, events)
+	err = withinGrant(ctx, s.backend, events, func() error {
 		receipt, err = s.node.RefundAs(ctx, refund, mayReadMeter)
 		return asUnknown(err)
 	})
+	if err == nil {
+		notePublished()
+	}
 	s.auditIfUnknown(r, err, "event refunded", refund.Topic)
 	if receipt.Status == oncelog.Stored {
 		// A refund has the original's source, so only this line shows who made it. It's too frequent for auditChange.

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -62,7 +63,7 @@ type Server struct {
 	// insecure counts the requests that only Access.Insecure allows.
 	insecure loglimit.Limiter
 	denials  denials
-	replies  lostReplies
+	losses   lostreply.Losses
 	// scratch holds *scratch, which a request uses until its response is sent. requestBuffers holds
 	// *requestBuffer, which a request uses only until it is decoded.
 	scratch, requestBuffers sync.Pool

@@ -154,6 +154,18 @@ func TestLostReplies(t *testing.T) {
 	receipt, err := log.Publish(t.Context(), order("a"))
 	require.NoError(t, err)
 	require.Equal(t, oncelog.Duplicate, receipt.Status)
+
+	c.LoseNextReplyIn("refund")
+	_, err = log.CreateMeter(t.Context(), oncelog.Meter{Name: "sales", Topics: []string{"sale", "refund"}, Sum: "usd"})
+	require.NoError(t, err)
+	sale := oncelog.Event{Topic: "sale", EventID: "c", Source: "s", Timestamp: time.Now(), Payload: []byte(`{"usd":5}`)}
+	_, err = log.Publish(t.Context(), sale)
+	require.NoError(t, err, "another topic keeps its reply")
+	_, err = log.Refund(t.Context(), oncelog.Refund{Key: sale.Key(), DryRun: true})
+	require.NoError(t, err)
+	_, err = log.Refund(t.Context(), oncelog.Refund{Key: sale.Key()})
+	require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
+	require.Len(t, c.Events("refund"), 1)
 }
 
 func TestAServiceMayKeepPublishingThroughCrashesAndTheFinalCheck(t *testing.T) {
@@ -228,6 +240,12 @@ func TestWhatFailsATest(t *testing.T) {
 		"must be 1 to 7": func(t testing.TB) { clustertest.Start(t, clustertest.WithNodes(0)) },
 		"has no follower\nthe output of n1 ends with:\n.*level=": func(t testing.TB) { clustertest.Start(t, one).Follower() },
 		"LoseNextReply had no effect":                            func(t testing.TB) { clustertest.Start(t, one).LoseNextReply() },
+		`"ordr"\) had no effect`: func(t testing.TB) {
+			c := clustertest.Start(t, one)
+			c.LoseNextReplyIn("ordr")
+			_, err := c.Client().Publish(t.Context(), order("a"))
+			require.NoError(t, err)
+		},
 		"can't set a secret": func(t testing.TB) {
 			clustertest.Start(t, clustertest.WithConfig(func(c *node.Config) { c.Security.SecretFile = "secret" }))
 		},

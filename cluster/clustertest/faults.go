@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -59,9 +60,25 @@ func (c *Cluster) Heal() {
 	c.must(c.nodes.Start(c.ctx))
 }
 
-// LoseNextReply lets the next request that publishes events succeed, but its client never hears of that.
+// LoseNextReply lets the next request that publishes or refunds events succeed, but its client never hears of that.
 // Each call loses one more reply. The test fails if no such request follows.
 //
 // The Go client's call fails with an oncelog.ErrOutcomeUnknown, as if all its retries had been lost too.
 // So it's your service that has to retry, with the same event_id. Other clients see their connection break.
-func (c *Cluster) LoseNextReply() { c.front.loseReply() }
+func (c *Cluster) LoseNextReply() { c.front.losses.Add("") }
+
+// LoseNextReplyIn is [Cluster.LoseNextReply] for the next request with an event of this topic. Use it if your
+// service publishes something else first, such as a grant before a charge. For a refund, name the topic that
+// stores the refund, which is usually "refund".
+func (c *Cluster) LoseNextReplyIn(topic string) {
+	c.t.Helper()
+	if topic == "" {
+		c.t.Fatal("clustertest: LoseNextReplyIn needs a topic; for any topic, use LoseNextReply")
+	}
+	c.front.losses.Add(topic)
+	c.t.Cleanup(func() {
+		if !c.t.Failed() && !c.t.Skipped() && slices.Contains(c.front.losses.Pending(), topic) {
+			c.t.Fatalf("clustertest: LoseNextReplyIn(%q) had no effect, because nothing was published to that topic after it", topic)
+		}
+	})
+}

@@ -35,6 +35,7 @@ test("a node without a clock", async (t) => {
 test("lost settlements and batches", async (t) => {
   const node = await start(t, { apply: "definitions.toml" });
   const log = new Client({ targets: node.url });
+  for (const wrong of ["usage", { topics: ["usage"] }, { topic: "" }]) await assert.rejects(node.loseNextReply(wrong), Invalid);
   await node.loseNextReply();
   const hold = await log.hold("usage", { customer: "acme", usd: 1 }, { limits: { wallet: 9 } });
   const { events } = await hold.settle().catch((error) => error);

@@ -98,8 +98,8 @@ test("events stay for 90 days", async (t) => {
 
 test("a retry charges once", async (t) => {
   const { log, node } = await start(t);
+  await node.loseNextReply({ topic: "usage" });
   await grant(log, 50, { expires: "never" });
-  await node.loseNextReply();
   await assert.rejects(charge(log, "r1", 7), { name: "Unavailable" });
   assert.equal((await charge(log, "r1", 7)).status, "duplicate");
   assert.equal((await payloads(log, "usage")).length, 1);

@@ -93,8 +93,8 @@ func TestEventsStayFor90Days(t *testing.T) {
 
 func TestARetryAfterALostReplyChargesOnce(t *testing.T) {
 	c := start(t)
+	c.LoseNextReplyIn("usage")
 	require.NoError(t, publish(t, c, "grant", "payment", topUp))
-	c.LoseNextReply()
 	require.ErrorIs(t, publish(t, c, "usage", "r1", `{"usd": 7}`), oncelog.ErrOutcomeUnknown)
 	require.NoError(t, publish(t, c, "usage", "r1", `{"usd": 7}`))
 	require.Len(t, c.Events("usage"), 1)

@@ -101,8 +101,8 @@ def test_events_stay_for_90_days(log, advance):
 
 
 def test_a_retry_charges_once(log, oncelog_node):
+    oncelog_node.lose_next_reply(topic="usage")
     grant(log, 50, expires="never")
-    oncelog_node.lose_next_reply()
     with pytest.raises(oncelog.Unavailable):
         charge(log, "r1", 7)
     assert charge(log, "r1", 7).status == "duplicate"

@@ -6,7 +6,7 @@ import os
 import subprocess
 from contextlib import closing
 from datetime import date, datetime, timedelta
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPMessage
 from typing import Any
 
 from ._errors import Error, Invalid, Unavailable
@@ -47,7 +47,8 @@ class Node:
 
     def now(self) -> datetime:
         """Return the time of the test clock, which keeps running."""
-        return moment(self._call("GET", "/test/clock")["now"])
+        result, _ = self._call("GET", "/test/clock")
+        return moment(result["now"])
 
     def advance(self, by: str | float | timedelta | None = None, *, to: str | date | None = None) -> datetime:
         """Move the test clock ahead, and return its time once everything that was due has happened.
@@ -59,13 +60,20 @@ class Node:
             body["by"] = _duration_text(by)
         if to is not None:
             body["to"] = _date_text(to)
-        return moment(self._call("POST", "/test/clock", json.dumps(body))["now"])
+        result, _ = self._call("POST", "/test/clock", json.dumps(body))
+        return moment(result["now"])
 
-    def lose_next_reply(self) -> None:
-        """Let the next publish or settle store its event, and then raise Unavailable."""
-        self._call("POST", "/test/lose-next-reply", "{}")
+    def lose_next_reply(self, topic: str | None = None) -> None:
+        """Let the next publish, settle or refund store its event, and then raise Unavailable.
 
-    def _call(self, method: str, path: str, body: str | None = None) -> Any:
+        With `topic`, only a call with an event of that topic counts. A refund's topic is its `to`, usually "refund".
+        """
+        body = {} if topic is None else {"topic": topic}
+        _, headers = self._call("POST", "/test/lose-next-reply", json.dumps(body))
+        if topic is not None and "Oncelog-Loss" not in headers:
+            raise Invalid("this version of the oncelog program can't lose the reply for a topic: get the current one")
+
+    def _call(self, method: str, path: str, body: str | None = None) -> tuple[Any, HTTPMessage]:
         # A client would retry, and so advance twice.
         try:
             with closing(HTTPConnection(self.url.removeprefix("http://"))) as connection:
@@ -78,7 +86,7 @@ class Node:
             raise Invalid(_MISSING[path], result)
         if response.status >= 400:
             raise (Unavailable if response.status >= 500 else Invalid)(result["detail"], result)
-        return result
+        return result, response.headers
 
     def stop(self) -> None:
         """Stop the node, and wait until it has removed its data."""

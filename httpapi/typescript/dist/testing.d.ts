@@ -17,8 +17,13 @@ export interface TemporaryNode extends TestNode {
     readonly now: () => Date;
     /** Moves the test clock ahead, and returns its time once everything that was due has happened. */
     readonly advance: (how: Advance) => Promise<Date>;
-    /** Lets the next publish or settle store its event, and then throw Unavailable. */
-    readonly loseNextReply: () => Promise<void>;
+    /**
+     * Lets the next publish, settle or refund store its event, and then throw Unavailable. With `topic`, only a call
+     * with an event of that topic counts. A refund's topic is its `to`, which is usually "refund".
+     */
+    readonly loseNextReply: (options?: {
+        topic?: string;
+    }) => Promise<void>;
 }
 export interface TestNodeOptions {
     /** The path of a file for "oncelog apply", whose definitions the node starts with. */

@@ -7,6 +7,7 @@ import { text } from "node:stream/consumers";
 import { Invalid, OncelogError, rejectUnknown, Unavailable } from "./errors.js";
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
+const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 /** Starts an empty node. It ends with stop(), or with this process. */
 export async function startNode({ apply, clock } = {}) {
@@ -29,10 +30,19 @@ export async function startNode({ apply, clock } = {}) {
         child.stdout.destroy();
         child.unref();
         const { url } = JSON.parse(line);
-        const loseNextReply = async () => void (await call("POST", `${url}/test/lose-next-reply`, {}));
+        const loseNextReply = (options = {}) => loseNextReplyAt(`${url}/test/lose-next-reply`, options);
         return { url, stop, loseNextReply, ...(clock === undefined ? missingClock : await clockAt(`${url}/test/clock`)) };
     }
     throw new OncelogError(`${binary} has started no node, and its output says why. If it's too old, ${ADVICE}`);
+}
+async function loseNextReplyAt(url, options) {
+    if (typeof options !== "object")
+        throw new Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
+    const { topic, ...unknown } = options;
+    rejectUnknown(unknown);
+    const { headers } = await call("POST", url, { topic });
+    if (topic !== undefined && !headers["oncelog-loss"])
+        throw new Invalid(TOO_OLD);
 }
 const missingClock = {
     now: () => {
@@ -70,10 +80,10 @@ async function call(method, url, body) {
     });
     const result = JSON.parse((await text(response)) || "{}");
     if (response.statusCode === 404)
-        throw new Invalid(`the oncelog program is too old for this call; ${ADVICE}`, result);
+        throw new Invalid(TOO_OLD, result);
     if (response.statusCode >= 500)
         throw new Unavailable(result.detail, result);
     if (response.statusCode >= 400)
         throw new Invalid(result.detail, result);
-    return result;
+    return { now: result.now, headers: response.headers };
 }

@@ -1,13 +1,14 @@
 // A fresh node for each test. It's the real program, started with "oncelog serve --temporary".
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { request } from "node:http";
+import { type IncomingHttpHeaders, request } from "node:http";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { Invalid, OncelogError, rejectUnknown, Unavailable } from "./errors.js";
 
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
   "and put it on the PATH or name it in ONCELOG_BINARY";
+const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 
 export interface TestNode {
@@ -25,8 +26,11 @@ export interface TemporaryNode extends TestNode {
   readonly now: () => Date;
   /** Moves the test clock ahead, and returns its time once everything that was due has happened. */
   readonly advance: (how: Advance) => Promise<Date>;
-  /** Lets the next publish or settle store its event, and then throw Unavailable. */
-  readonly loseNextReply: () => Promise<void>;
+  /**
+   * Lets the next publish, settle or refund store its event, and then throw Unavailable. With `topic`, only a call
+   * with an event of that topic counts. A refund's topic is its `to`, which is usually "refund".
+   */
+  readonly loseNextReply: (options?: { topic?: string }) => Promise<void>;
 }
 
 export interface TestNodeOptions {
@@ -56,10 +60,18 @@ export async function startNode({ apply, clock }: TestNodeOptions = {}): Promise
     child.stdout.destroy();
     child.unref();
     const { url } = JSON.parse(line);
-    const loseNextReply = async () => void (await call("POST", `${url}/test/lose-next-reply`, {}));
+    const loseNextReply = (options = {}) => loseNextReplyAt(`${url}/test/lose-next-reply`, options);
     return { url, stop, loseNextReply, ...(clock === undefined ? missingClock : await clockAt(`${url}/test/clock`)) };
   }
   throw new OncelogError(`${binary} has started no node, and its output says why. If it's too old, ${ADVICE}`);
+}
+
+async function loseNextReplyAt(url: string, options: { topic?: string }): Promise<void> {
+  if (typeof options !== "object") throw new Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
+  const { topic, ...unknown } = options;
+  rejectUnknown(unknown);
+  const { headers } = await call("POST", url, { topic });
+  if (topic !== undefined && !headers["oncelog-loss"]) throw new Invalid(TOO_OLD);
 }
 
 type Clock = Pick<TemporaryNode, "now" | "advance">;
@@ -94,15 +106,15 @@ function dateText(date: string | Date): string {
 }
 
 /** Sends one request. A client would retry, and so advance twice. */
-async function call(method: string, url: string, body?: object): Promise<{ now: string }> {
+async function call(method: string, url: string, body?: object): Promise<{ now: string; headers: IncomingHttpHeaders }> {
   const sent = request(url, { method, agent: false, headers: { "Content-Type": "application/json" } });
   sent.end(JSON.stringify(body));
   const [response] = await once(sent, "response").catch((error) => {
     throw new Unavailable(`the node has stopped: ${error.message}`);
   });
   const result = JSON.parse((await text(response)) || "{}");
-  if (response.statusCode === 404) throw new Invalid(`the oncelog program is too old for this call; ${ADVICE}`, result);
+  if (response.statusCode === 404) throw new Invalid(TOO_OLD, result);
   if (response.statusCode >= 500) throw new Unavailable(result.detail, result);
   if (response.statusCode >= 400) throw new Invalid(result.detail, result);
-  return result;
+  return { now: result.now, headers: response.headers };
 }

@@ -10,6 +10,7 @@ const consumers_1 = require("node:stream/consumers");
 const errors_js_1 = require("./errors.js");
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
+const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 /** Starts an empty node. It ends with stop(), or with this process. */
 async function startNode({ apply, clock } = {}) {
@@ -32,12 +33,21 @@ async function startNode({ apply, clock } = {}) {
         child.stdout.destroy();
         child.unref();
         const { url } = JSON.parse(line);
-        const loseNextReply = async () => void (await call("POST", `${url}/test/lose-next-reply`, {}));
+        const loseNextReply = (options = {}) => loseNextReplyAt(`${url}/test/lose-next-reply`, options);
         return { url, stop, loseNextReply, ...(clock === undefined ? missingClock : await clockAt(`${url}/test/clock`)) };
     }
     throw new errors_js_1.OncelogError(`${binary} has started no node, and its output says why. If it's too old, ${ADVICE}`);
 }
 exports.startNode = startNode;
+async function loseNextReplyAt(url, options) {
+    if (typeof options !== "object")
+        throw new errors_js_1.Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
+    const { topic, ...unknown } = options;
+    (0, errors_js_1.rejectUnknown)(unknown);
+    const { headers } = await call("POST", url, { topic });
+    if (topic !== undefined && !headers["oncelog-loss"])
+        throw new errors_js_1.Invalid(TOO_OLD);
+}
 const missingClock = {
     now: () => {
         throw new errors_js_1.Invalid(NO_CLOCK);
@@ -74,10 +84,10 @@ async function call(method, url, body) {
     });
     const result = JSON.parse((await (0, consumers_1.text)(response)) || "{}");
     if (response.statusCode === 404)
-        throw new errors_js_1.Invalid(`the oncelog program is too old for this call; ${ADVICE}`, result);
+        throw new errors_js_1.Invalid(TOO_OLD, result);
     if (response.statusCode >= 500)
         throw new errors_js_1.Unavailable(result.detail, result);
     if (response.statusCode >= 400)
         throw new errors_js_1.Invalid(result.detail, result);
-    return result;
+    return { now: result.now, headers: response.headers };
 }

@@ -4,6 +4,7 @@ import enum
 import itertools
 import os
 import pickle
+import re
 import socket
 import subprocess
 import sys
@@ -308,6 +309,24 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
         with self.assertLogs("oncelog", "WARNING") as logged:
             await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=1)
         self.assertRegex("\n".join(logged.output), "event loop was blocked .* lease of 1 s")
+
+    async def test_the_events_of_a_gather_keep_their_order_while_they_fit_into_a_small_request(self):
+        def plain(size=0):
+            return self.log.publish(self.name, {"note": "x" * size})
+
+        def check():
+            return self.log.publish(
+                "usage", {"customer": self.name, "tokens": 1}, timestamp=MARCH, limits={"tokens": 100})
+
+        async def requests_of(*calls):
+            with mock.patch("oncelog._queue.Request", wraps=oncelog._queue.Request) as request:
+                await asyncio.gather(*calls)
+            return [(re.findall(rb'"topic": ?"(\w+)"', c.args[3]), c.kwargs["urgent"]) for c in request.call_args_list]
+
+        name = self.name.encode()
+        self.assertEqual(await requests_of(plain(), check(), plain()), [([name, b"usage", name], True)])
+        self.assertEqual(await requests_of(plain(), plain()), [([name, name], False)])
+        self.assertIn(([b"usage"], True), await requests_of(plain(40_000), plain(40_000), check()))
 
     async def test_a_cancelled_worker_gives_its_event_back(self):
         await self.log.publish(self.name, {})

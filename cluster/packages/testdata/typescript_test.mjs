@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Client, Invalid, OncelogError } from "../../../httpapi/typescript/dist/index.js";
 import { nodesOf } from "../../../httpapi/typescript/dist/node.js";

@@ -1,9 +1,11 @@
 """Bounds the requests in progress, and joins the events or holds that wait into batches.
 
-There is no timer: a call only waits while its queue has all the requests that it may have.
+There is no timer: a call only waits for the end of the event loop's tick, and while its queue has all the requests
+that it may have.
 """
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -17,7 +19,7 @@ from ._clock import monotonic
 from ._errors import Error, Unavailable, error_of
 from ._json import loads
 from ._nodes import Nodes, Postponed, Request
-from ._runtime import Future
+from ._runtime import Future, Tasks
 
 T = TypeVar("T")
 
@@ -39,7 +41,8 @@ class Call:
         self._nodes, self.method, self.path, self.body, self.lines = nodes, method, path, body, lines
         self.urgent = urgent
         self.deadline = monotonic() + nodes.timeout
-        self.wanted = self.queued = False
+        self.wanted = False
+        self.queue: _Queue | None = None  # set while it waits for a request
         self.requests: list[Request] = []  # that have carried it
 
     async def run(self, read: Callable[[httpx.Response], T], joins: bool = False) -> T:
@@ -64,18 +67,52 @@ class Call:
 
     async def _wait(self, joins: bool) -> object:
         runtime = self._nodes.runtime
-        queues, name = runtime.local(), f"{self.path if joins else self.method} {self.urgent}"
-        queue: _Queue = queues.get(name) or queues.setdefault(name, _Queue(self._nodes, joins, self.urgent))
         self.outcome, self.wanted = runtime.future(), True
         try:
-            queue.add(self)
+            if joins and self.path == "/publish" and isinstance(runtime, Tasks):
+                _add_after_tick(self._nodes, self)
+            else:
+                _queue_of(self._nodes, self, joins).add([self])
             while not self.outcome.done():
-                if (left := queue.deadline(self) - monotonic()) <= 0:
+                queue = self.queue
+                deadline = queue.deadline(self) if queue else self.deadline
+                if (left := deadline - monotonic()) <= 0:
                     raise self._nodes.unavailable()
                 await runtime.wait([self.outcome], left)
             return self.outcome.result()
         finally:
             self.wanted = False
+
+
+def _add_after_tick(nodes: Nodes, call: Call) -> None:
+    """Collect the events of one tick of the event loop, such as those of a gather."""
+    local = nodes.runtime.local()
+    if "tick" not in local:
+        local["tick"] = []
+        asyncio.get_running_loop().call_soon(lambda: _add_in_order(nodes, local.pop("tick")))
+    local["tick"].append(call)
+
+
+def _add_in_order(nodes: Nodes, calls: list[Call]) -> None:
+    """Keep events in one request if that stays small. In separate requests, a charge could overtake its grant."""
+    calls = [call for call in calls if call.wanted]
+    if len("[") + _size_of(calls) > _URGENT_BYTES:
+        for call in calls:
+            _queue_of(nodes, call, joins=True).add([call])
+    elif calls:
+        most_urgent = max(calls, key=lambda call: call.urgent)
+        _queue_of(nodes, most_urgent, joins=True).add(calls)
+
+
+def _size_of(calls: list[Call]) -> int:
+    """Return how much some calls add to a batch."""
+    return sum(len(call.body) + len(",") for call in calls)
+
+
+def _queue_of(nodes: Nodes, call: Call, joins: bool) -> _Queue:
+    queues, name = nodes.runtime.local(), f"{call.path if joins else call.method} {call.urgent}"
+    queue: _Queue = queues.get(name) or queues.setdefault(name, _Queue(nodes, joins, call.urgent))
+    return queue
 
 
 class _Batch:
@@ -92,18 +129,18 @@ class _Queue:
         self._responded = 0.0
         self._slots = _MOST_BATCHES if joins else _MOST_REQUESTS
         self._lock = threading.RLock()  # guards the next two. Invariant: while calls wait, no slot is free.
-        self._waiting: deque[Call] = deque()
+        self._waiting: deque[list[Call]] = deque()  # The calls of each group share a request.
         self._running: set[_Batch] = set()
 
     def deadline(self, call: Call) -> float:
         # While the calls ahead get responses, the wait is this client's own delay, and not an outage.
-        return max(call.deadline, self._responded + self._nodes.timeout) if call.queued else call.deadline
+        return max(call.deadline, self._responded + self._nodes.timeout)
 
-    def add(self, call: Call) -> None:
-        self._start(new=call)
+    def add(self, group: list[Call]) -> None:
+        self._start(new=group)
 
-    def _start(self, new: Call | None = None, ended: _Batch | None = None) -> None:
-        """If a slot is free, start a batch: for a new call, or else for the waiting calls."""
+    def _start(self, new: list[Call] | None = None, ended: _Batch | None = None) -> None:
+        """If a slot is free, start a batch: for a new group, or else for the waiting calls."""
         batch = _Batch()
         try:
             with self._lock:
@@ -117,37 +154,40 @@ class _Queue:
                     self._running.add(batch)
             if batch.calls:
                 work = self._deliver(list(batch.calls), batch.outcomes)
-                self._nodes.runtime.start(work, lambda: self._finish(batch), here=new in batch.calls)
+                has_new = new is not None and new[0] in batch.calls
+                self._nodes.runtime.start(work, lambda: self._finish(batch), here=has_new)
         except BaseException:
             # A signal handler can raise an exception between any two steps, even those of _finish.
             self._finish(batch)
             raise
 
-    def _admit(self, call: Call, batch: _Batch) -> None:
+    def _admit(self, group: list[Call], batch: _Batch) -> None:
         if len(self._running) < self._slots:
-            batch.calls[call] = call.outcome
+            batch.calls.update({call: call.outcome for call in group})
             return
-        call.queued = True
-        self._waiting.append(call)
+        for call in group:
+            call.queue = self
+        self._waiting.append(group)
 
     def _may_overlap(self) -> bool:
-        """Report whether urgent calls fill a batch that gets an extra slot. The first call's size stands for all."""
+        """Report whether urgent calls fill a batch that gets an extra slot. The first group's size stands for all."""
         if not self._urgent or not self._waiting or len(self._running) >= _MOST_FULL_BATCHES:
             return False
-        return len(self._waiting) * len(self._waiting[0].body) >= _URGENT_BYTES
+        return len(self._waiting) * _size_of(self._waiting[0]) >= _URGENT_BYTES
 
     def _fill(self, batch: _Batch) -> None:
         if len(self._running) >= self._slots and not self._may_overlap():
             return
         most, size = BATCH_EVENTS if self._joins else 1, len("[")
-        while self._waiting and len(batch.calls) < most:
-            size += len(self._waiting[0].body) + len(",")
-            if batch.calls and size > (_URGENT_BYTES if self._urgent else BATCH_BYTES):
+        while self._waiting:
+            size += _size_of(self._waiting[0])
+            count = len(batch.calls) + len(self._waiting[0])
+            if batch.calls and (count > most or size > (_URGENT_BYTES if self._urgent else BATCH_BYTES)):
                 break
-            call = self._waiting.popleft()
-            call.deadline, call.queued = self.deadline(call), False
-            if call.wanted:
-                batch.calls[call] = call.outcome
+            for call in self._waiting.popleft():
+                call.deadline, call.queue = self.deadline(call), None
+                if call.wanted:
+                    batch.calls[call] = call.outcome
 
     def _finish(self, batch: _Batch) -> None:
         """Hand out the outcomes, and pass the slot on. Repeating this is safe."""

@@ -1,5 +1,5 @@
 // Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
-// only waits while its queue has all the requests that it may have.
+// only waits for the end of its tick, and while its queue has all the requests that it may have.
 import { errorOf, OncelogError, Unavailable } from "./errors.js";
 import { type Cluster, Exchange, Postponed } from "./exchange.js";
 import type { Request, Response } from "./node.js";
@@ -18,7 +18,8 @@ export class Call {
   readonly bytes: number;
   deadline: number;
   wanted = false;
-  queued = false;
+  /** The queue in which it waits for a request. */
+  queue: Queue | undefined;
   /** The requests that have carried it, and the end of the last one. */
   readonly exchanges: Exchange[] = [];
   delivered: Promise<unknown> | undefined;
@@ -54,7 +55,6 @@ export class Call {
 
   #wait(joins: boolean): Promise<unknown> {
     const { cluster, request, signal } = this;
-    const queue = queueOf(cluster, request, joins);
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout;
       const aborting = signal && callsOf(signal).add(this);
@@ -66,12 +66,13 @@ export class Call {
         resolve(outcome);
       };
       const watch = () => {
-        const left = queue.deadline(this) - performance.now();
+        const left = (this.queue?.deadline(this) ?? this.deadline) - performance.now();
         if (left <= 0) return this.finish(cluster.unavailable());
         timer = setTimeout(watch, Math.min(Math.ceil(left), 2 ** 31 - 1));
         if (request.background) timer.unref();
       };
-      queue.add(this);
+      if (joins && request.path === "/publish") addAfterTick(this);
+      else queueOf(cluster, request, joins).add([this]);
       watch();
     });
   }
@@ -88,6 +89,35 @@ function callsOf(signal: Signal): Set<Call> {
   return bySignal.get(signal)!;
 }
 
+const thisTick = new WeakMap<Cluster, Call[]>();
+
+/** Collects the events of one tick, such as those of a Promise.all. */
+function addAfterTick(call: Call): void {
+  const { cluster } = call;
+  if (thisTick.has(cluster)) return void thisTick.get(cluster)!.push(call);
+  const calls = [call];
+  thisTick.set(cluster, calls);
+  void Promise.resolve().then(() => {
+    thisTick.delete(cluster);
+    addInOrder(cluster, calls);
+  });
+}
+
+/** Keeps events in one request if that stays small. In separate queues, a charge could overtake its grant. */
+function addInOrder(cluster: Cluster, calls: Call[]): void {
+  if ("[".length + bytesOf(calls) > URGENT_BYTES) {
+    for (const call of calls) queueOf(cluster, call.request, true).add([call]);
+    return;
+  }
+  const mostUrgent = calls.find((call) => call.request.urgent) ?? calls[0];
+  queueOf(cluster, mostUrgent.request, true).add(calls);
+}
+
+/** Returns how much some calls add to a batch. */
+function bytesOf(calls: Call[]): number {
+  return calls.reduce((bytes, call) => bytes + call.bytes + ",".length, 0);
+}
+
 const byCluster = new WeakMap<Cluster, Record<string, Queue>>();
 
 /** Returns a client's queue for a request. Calls that join have a queue per path, and others have one per method. */
@@ -101,7 +131,7 @@ function queueOf(cluster: Cluster, request: Request, joins: boolean): Queue {
 }
 
 class Queue {
-  readonly #waiting = new Set<Call>(); // in their order
+  readonly #waiting = new Set<Call[]>(); // in their order. The calls of each group share a request.
   #waitingBytes = 0;
   #running = 0;
   #responded = 0;
@@ -110,13 +140,13 @@ class Queue {
 
   deadline(call: Call): number {
     // While the calls ahead get responses, the wait is this client's own delay, and not an outage.
-    return call.queued ? Math.max(call.deadline, this.#responded + this.cluster.timeout) : call.deadline;
+    return Math.max(call.deadline, this.#responded + this.cluster.timeout);
   }
 
-  add(call: Call): void {
-    call.queued = true;
-    this.#waiting.add(call);
-    this.#waitingBytes += call.bytes;
+  add(group: Call[]): void {
+    for (const call of group) call.queue = this;
+    this.#waiting.add(group);
+    this.#waitingBytes += bytesOf(group);
     if (this.#running < this.#slots()) void this.#serve();
   }
 
@@ -136,14 +166,16 @@ class Queue {
     const calls = [];
     const most = this.urgent ? URGENT_BYTES : BATCH_BYTES;
     let bytes = "[".length;
-    for (const call of this.#waiting) {
-      bytes += call.bytes + ",".length;
-      if (calls.length > 0 && (!this.joins || calls.length === BATCH_EVENTS || bytes > most)) break;
-      this.#waiting.delete(call);
-      this.#waitingBytes -= call.bytes;
-      call.deadline = this.deadline(call);
-      call.queued = false;
-      if (call.wanted) calls.push(call);
+    for (const group of this.#waiting) {
+      bytes += bytesOf(group);
+      if (calls.length > 0 && (!this.joins || calls.length + group.length > BATCH_EVENTS || bytes > most)) break;
+      this.#waiting.delete(group);
+      this.#waitingBytes -= bytesOf(group);
+      for (const call of group) {
+        call.deadline = this.deadline(call);
+        call.queue = undefined;
+        if (call.wanted) calls.push(call);
+      }
     }
     return calls;
   }
@@ -164,7 +196,7 @@ class Queue {
   }
 
   #send(calls: Call[]): Promise<unknown[]> {
-    const request = { ...calls[0].request, shared: this.joins };
+    const request = { ...calls[0].request, shared: this.joins, urgent: this.urgent };
     if (calls.length > 1) {
       request.path += "/batch";
       request.body = `[${calls.map((call) => call.request.body).join(",")}]`;

@@ -2,7 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Call = exports.BATCH_BYTES = exports.BATCH_EVENTS = void 0;
 // Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
-// only waits while its queue has all the requests that it may have.
+// only waits for the end of its tick, and while its queue has all the requests that it may have.
 const errors_js_1 = require("./errors.js");
 const exchange_js_1 = require("./exchange.js");
 exports.BATCH_EVENTS = 1000;
@@ -20,7 +20,8 @@ class Call {
     bytes;
     deadline;
     wanted = false;
-    queued = false;
+    /** The queue in which it waits for a request. */
+    queue;
     /** The requests that have carried it, and the end of the last one. */
     exchanges = [];
     delivered;
@@ -59,7 +60,6 @@ class Call {
     }
     #wait(joins) {
         const { cluster, request, signal } = this;
-        const queue = queueOf(cluster, request, joins);
         return new Promise((resolve) => {
             let timer;
             const aborting = signal && callsOf(signal).add(this);
@@ -71,14 +71,17 @@ class Call {
                 resolve(outcome);
             };
             const watch = () => {
-                const left = queue.deadline(this) - performance.now();
+                const left = (this.queue?.deadline(this) ?? this.deadline) - performance.now();
                 if (left <= 0)
                     return this.finish(cluster.unavailable());
                 timer = setTimeout(watch, Math.min(Math.ceil(left), 2 ** 31 - 1));
                 if (request.background)
                     timer.unref();
             };
-            queue.add(this);
+            if (joins && request.path === "/publish")
+                addAfterTick(this);
+            else
+                queueOf(cluster, request, joins).add([this]);
             watch();
         });
     }
@@ -92,6 +95,33 @@ function callsOf(signal) {
         signal.addEventListener?.("abort", () => callsOf(signal).forEach((call) => call.finish(signal)));
     }
     return bySignal.get(signal);
+}
+const thisTick = new WeakMap();
+/** Collects the events of one tick, such as those of a Promise.all. */
+function addAfterTick(call) {
+    const { cluster } = call;
+    if (thisTick.has(cluster))
+        return void thisTick.get(cluster).push(call);
+    const calls = [call];
+    thisTick.set(cluster, calls);
+    void Promise.resolve().then(() => {
+        thisTick.delete(cluster);
+        addInOrder(cluster, calls);
+    });
+}
+/** Keeps events in one request if that stays small. In separate queues, a charge could overtake its grant. */
+function addInOrder(cluster, calls) {
+    if ("[".length + bytesOf(calls) > URGENT_BYTES) {
+        for (const call of calls)
+            queueOf(cluster, call.request, true).add([call]);
+        return;
+    }
+    const mostUrgent = calls.find((call) => call.request.urgent) ?? calls[0];
+    queueOf(cluster, mostUrgent.request, true).add(calls);
+}
+/** Returns how much some calls add to a batch. */
+function bytesOf(calls) {
+    return calls.reduce((bytes, call) => bytes + call.bytes + ",".length, 0);
 }
 const byCluster = new WeakMap();
 /** Returns a client's queue for a request. Calls that join have a queue per path, and others have one per method. */
@@ -108,7 +138,7 @@ class Queue {
     cluster;
     joins;
     urgent;
-    #waiting = new Set(); // in their order
+    #waiting = new Set(); // in their order. The calls of each group share a request.
     #waitingBytes = 0;
     #running = 0;
     #responded = 0;
@@ -119,12 +149,13 @@ class Queue {
     }
     deadline(call) {
         // While the calls ahead get responses, the wait is this client's own delay, and not an outage.
-        return call.queued ? Math.max(call.deadline, this.#responded + this.cluster.timeout) : call.deadline;
+        return Math.max(call.deadline, this.#responded + this.cluster.timeout);
     }
-    add(call) {
-        call.queued = true;
-        this.#waiting.add(call);
-        this.#waitingBytes += call.bytes;
+    add(group) {
+        for (const call of group)
+            call.queue = this;
+        this.#waiting.add(group);
+        this.#waitingBytes += bytesOf(group);
         if (this.#running < this.#slots())
             void this.#serve();
     }
@@ -144,16 +175,18 @@ class Queue {
         const calls = [];
         const most = this.urgent ? URGENT_BYTES : exports.BATCH_BYTES;
         let bytes = "[".length;
-        for (const call of this.#waiting) {
-            bytes += call.bytes + ",".length;
-            if (calls.length > 0 && (!this.joins || calls.length === exports.BATCH_EVENTS || bytes > most))
+        for (const group of this.#waiting) {
+            bytes += bytesOf(group);
+            if (calls.length > 0 && (!this.joins || calls.length + group.length > exports.BATCH_EVENTS || bytes > most))
                 break;
-            this.#waiting.delete(call);
-            this.#waitingBytes -= call.bytes;
-            call.deadline = this.deadline(call);
-            call.queued = false;
-            if (call.wanted)
-                calls.push(call);
+            this.#waiting.delete(group);
+            this.#waitingBytes -= bytesOf(group);
+            for (const call of group) {
+                call.deadline = this.deadline(call);
+                call.queue = undefined;
+                if (call.wanted)
+                    calls.push(call);
+            }
         }
         return calls;
     }
@@ -177,7 +210,7 @@ class Queue {
         }
     }
     #send(calls) {
-        const request = { ...calls[0].request, shared: this.joins };
+        const request = { ...calls[0].request, shared: this.joins, urgent: this.urgent };
         if (calls.length > 1) {
             request.path += "/batch";
             request.body = `[${calls.map((call) => call.request.body).join(",")}]`;

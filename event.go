@@ -202,6 +202,9 @@ type Receipt struct {
 	// RetryAt is when the windows of all limits that a refused event exceeds have ended. It promises no room. It's
 	// zero if new windows won't help, because one of these limits has no window, or is below the event's amount.
 	RetryAt time.Time
+	// RefusedEarlier means that Meter has room for the event now, but an earlier attempt with its key was refused, which is
+	// final. Nodes up to version 0.11.0 never set it.
+	RefusedEarlier bool
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
@@ -211,6 +214,7 @@ func (r Receipt) Err() error {
 		return &OverLimitError{
 			Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, MeterRemoved: r.MeterRemoved,
 			Balances: r.Balances, WindowExpired: r.WindowExpired, WindowEnds: r.WindowEnds, RetryAt: r.RetryAt,
+			RefusedEarlier: r.RefusedEarlier,
 		}
 	}
 	if !r.Conflict {

@@ -382,6 +382,8 @@ type OverLimitError struct {
 	// RetryAt is [Receipt.RetryAt]. If a hold's increase was refused, it's judged by the hold's whole amount, so
 	// it can be too late, or zero.
 	RetryAt time.Time
+	// RefusedEarlier is [Receipt.RefusedEarlier].
+	RefusedEarlier bool
 }
 
 // Error names the meter and its total.
@@ -398,6 +400,9 @@ func (e *OverLimitError) Error() string {
 	case e.WindowExpired:
 		return "refused: the event's window expired while the event was on its way, so its limit couldn't be checked; " +
 			final + " and a current timestamp"
+	case e.RefusedEarlier:
+		return fmt.Sprintf("%v: this event was refused earlier, and stays refused although %s now has room for %s; %s",
+			ErrOverLimit, e.Meter, left, final)
 	case e.Balances.Of(e.Meter) != "":
 		text := fmt.Sprintf("%v: %s has a balance of %s, and room for %s after the overdraft and the open holds",
 			ErrOverLimit, e.Meter, e.Balances.Of(e.Meter), left)

@@ -107,6 +107,9 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		case "window_expired":
 			r.WindowExpired = s.peek() == 't'
 			err = s.skip()
+		case "refused_earlier":
+			r.RefusedEarlier = s.peek() == 't'
+			err = s.skip()
 		case "totals":
 			r.Totals, err = d.meterTotals()
 		case "left":

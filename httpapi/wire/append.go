@@ -108,6 +108,9 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.Status == oncelog.Refused && knowsRetryAt(r.Resets, r.RetryAt, r.WindowEnds) {
 		dst = appendTimeOrNull(append(dst, `,"retry_at":`...), r.RetryAt)
 	}
+	if r.RefusedEarlier {
+		dst = append(dst, `,"refused_earlier":true`...)
+	}
 	return append(dst, '}')
 }
 

@@ -262,6 +262,7 @@ type problemMembers struct {
 	Horizon   time.Time            `json:"key_horizon,omitzero"`
 	Topic     string               `json:"topic,omitzero"`
 	EventID   string               `json:"event_id,omitzero"`
+	Earlier   bool                 `json:"refused_earlier,omitzero"`
 	Meter     string               `json:"meter,omitzero"`
 	Removed   bool                 `json:"meter_removed,omitzero"`
 	Expired   bool                 `json:"window_expired,omitzero"`
@@ -322,6 +323,7 @@ func (m *problemMembers) setRefusal(over *oncelog.OverLimitError) {
 	m.Hold = over.Hold
 	m.Removed = over.MeterRemoved
 	m.Expired = over.WindowExpired
+	m.Earlier = over.RefusedEarlier
 	if !over.Totals.IsZero() {
 		m.Totals = appendMeterTotals(nil, over.Totals)
 	}
@@ -399,6 +401,7 @@ func DecodeProblem(text []byte) (*Problem, error) {
 func (m *problemMembers) refusal(key oncelog.Key) (_ *oncelog.OverLimitError, err error) {
 	over := &oncelog.OverLimitError{
 		Key: key, Meter: m.Meter, Resets: m.Resets, Hold: m.Hold, MeterRemoved: m.Removed, WindowExpired: m.Expired,
+		RefusedEarlier: m.Earlier,
 	}
 	if m.RetryAt != nil {
 		over.RetryAt, err = decode[time.Time](m.RetryAt)

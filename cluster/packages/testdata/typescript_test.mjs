@@ -51,6 +51,41 @@ test("parse keeps a large integer after any whitespace", async () => {
   assert.deepEqual(parse(`["order ${id}", 1234567890123456]`), [`order ${id}`, 1234567890123456]);
 });
 
+test("the events of one tick keep their order while they fit into a small request", async (t) => {
+  const requests = [];
+  const server = createServer(async (request, response) => {
+    const sent = await json(request);
+    requests.push(`${[sent].flat().map(({ topic }) => topic)} ${request.headers.prefer ?? "plain"}`);
+    response.end(JSON.stringify({ status: "stored", results: [sent].flat().map(() => ({ status: "stored" })) }));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const client = new Client({ targets: `127.0.0.1:${server.address().port}`, timeout: 60 });
+  t.after(() => client.close());
+  const grant = (bytes = 0) => client.publish("grant", { note: "x".repeat(bytes) });
+  const usage = (bytes = 0) => client.publish("usage", { note: "x".repeat(bytes) }, { limits: { wallet: 0 } });
+  // A slow attempt may be sent twice.
+  const sent = async (...calls) => (await Promise.all(calls), [...new Set(requests.splice(0))].sort());
+
+  assert.deepEqual(await sent(grant(), usage(), grant()), ["grant,usage,grant urgent"]);
+  assert.deepEqual(await sent(grant(), grant()), ["grant,grant plain"]);
+  assert.deepEqual(await sent(grant(40_000), grant(40_000), usage()), ["grant,grant plain", "usage urgent"]);
+
+  // Only the first event of the second tick would fit next to the waiting one.
+  const busy = [];
+  for (let n = 0; n < 3; n++) {
+    busy.push(usage(40_000));
+    await null;
+  }
+  assert.deepEqual(await sent(...busy, grant(), usage(40_000)), ["grant,usage urgent", "usage urgent"]);
+});
+
+test("a key that was refused earlier says so in a batch too", async () => {
+  const [customer, eventId] = [randomUUID(), randomUUID()];
+  const charge = (tokens) => log.publish("usage", { customer, tokens: 5 }, { eventId, timestamp, limits: { tokens } });
+  await assert.rejects(charge(4), { name: "OverLimit" });
+  await Promise.all([charge(5), charge(5)].map((call) => assert.rejects(call, /refused earlier/)));
+});
+
 test("a saved event is resent unchanged", async () => {
   const { parse, stringify } = await import("../../../httpapi/typescript/dist/index.js");
   const down = createServer((_, response) => response.writeHead(503).end());

@@ -240,7 +240,8 @@ def _blamed(calls: list[Call], error: Error) -> list[Call]:
 def _outcome(call: Call, result: dict[str, Any]) -> object:
     """Turn a result in a batch into what the call would have gotten alone."""
     if result["status"] == "refused":
-        detail = f"refused by the limit of {result.get('meter', 'a meter')}; to try again, use a new event_id"
+        refused = "this event was refused earlier" if result.get("refused_earlier") else "refused"
+        detail = f"{refused} by the limit of {result.get('meter', 'a meter')}; to try again, use a new event_id"
         return error_of({**result, "status": 402, "code": "over_limit", "detail": detail})
     if isinstance(result["status"], int):
         return error_of(result) if result["status"] in (402, 409) else _ALONE

@@ -227,7 +227,8 @@ function blamed(calls: Call[], { problem }: OncelogError): Call[] {
 /** Turns a result in a batch into what the call would have gotten alone. */
 function outcomeOf(call: Call, result: any): unknown {
   if (result.status === "refused") {
-    const detail = `refused by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
+    const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
+    const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
     return errorOf({ ...result, status: 402, code: "over_limit", detail });
   }
   if (typeof result.status === "number") return [402, 409].includes(result.status) ? errorOf(result) : ALONE;

@@ -38,6 +38,15 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 	if !r.Resets.IsZero() {
 		r.RetryAt = c.retryAt(r, event)
 	}
+	// The state machine doesn't mark a repeated refusal. But the figures of a new one never have room.
+	r.RefusedEarlier = o.Refusal.Reason == meter.OverLimit && c.hasRoom(r, event)
+}
+
+// hasRoom reports whether an event fits into what the meter that refused it has left.
+func (c *Checked) hasRoom(r *oncelog.Receipt, event int) bool {
+	i := slices.IndexFunc(c.Limits[event], func(limit meter.Limit) bool { return c.numbered(limit.Meter).Name == r.Meter })
+	left, hasRow := query.ParseSum([]byte(r.Left.Of(r.Meter)))
+	return i >= 0 && hasRow && meter.Fits(query.Amount{}, c.events[event].amounts[i], left)
 }
 
 // cachedEnds is the last result of windowEnds, with its arguments.
@@ -115,6 +124,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 		err = &oncelog.OverLimitError{
 			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
 			MeterRemoved: r.MeterRemoved, Balances: r.Balances, WindowEnds: r.WindowEnds, RetryAt: r.RetryAt,
+			RefusedEarlier: r.RefusedEarlier,
 		}
 	}
 	return oncelog.HoldReceipt{}, err

@@ -240,7 +240,8 @@ function blamed(calls, { problem }) {
 /** Turns a result in a batch into what the call would have gotten alone. */
 function outcomeOf(call, result) {
     if (result.status === "refused") {
-        const detail = `refused by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
+        const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
+        const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
         return (0, errors_js_1.errorOf)({ ...result, status: 402, code: "over_limit", detail });
     }
     if (typeof result.status === "number")

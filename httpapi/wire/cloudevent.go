@@ -158,11 +158,10 @@ func (d *Decoder) cloudEvent(e *oncelog.Event, now time.Time) error {
 	var c cloudEvent
 	before := len(s.out)
 	s.depth++
-	if err := s.members(func(name []byte) error { return d.cloudMember(&c, name) }); err != nil {
+	if err := s.members(func(name []byte) error { return d.leaveMember(name, d.cloudMember(&c, name)) }); err != nil {
 		return err
 	}
 	s.depth--
-	d.member = ""
 	c.normalize()
 	e.Payload = c.text()
 	e.Timestamp = now

@@ -74,6 +74,7 @@ func (d *Decoder) readBatch(
 	dst []oncelog.Event, text []byte, rule string, event func(*oncelog.Event) error,
 ) ([]oncelog.Event, error) {
 	events := dst
+	var eventErr error
 	err := d.read(text, func() error {
 		if d.scan.peek() != '[' {
 			return d.rejectNoArray(rule)
@@ -88,12 +89,12 @@ func (d *Decoder) readBatch(
 			}
 			events = append(events, oncelog.Event{})
 			e, before := &events[len(events)-1], len(d.errors.fields)
-			err := event(e)
-			if before == 0 && (err != nil || len(d.errors.fields) > 0) {
+			eventErr = event(e)
+			if before == 0 && (eventErr != nil || len(d.errors.fields) > 0) {
 				d.faultyTopic = e.Topic
 			}
-			if err != nil {
-				return err
+			if eventErr != nil {
+				return eventErr
 			}
 			d.element++
 			return nil
@@ -101,9 +102,23 @@ func (d *Decoder) readBatch(
 	})
 	if err != nil {
 		clear(events[len(dst):])
-		return dst, err
+		return dst, d.nameElement(err, eventErr)
 	}
 	return events, nil
+}
+
+// nameElement adds the current event's pointer to the error of a batch, if that event has ended decoding with eventErr.
+func (d *Decoder) nameElement(err, eventErr error) error {
+	fault := oncelog.FieldError{Pointer: pointerOf(d.element, d.member)}
+	switch {
+	case errors.Is(eventErr, ErrNotJSON):
+		fault.Detail = "is " + err.Error()
+	case errors.Is(eventErr, errTooLong):
+		fault.Detail = fmt.Sprintf("has more than %d bytes", oncelog.MaxPayloadBytes)
+	default:
+		return err
+	}
+	return &elementError{err, fault}
 }
 
 // read decodes the whole text with one call of value, and returns the errors that it finds.

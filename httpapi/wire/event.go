@@ -46,19 +46,28 @@ func (d *Decoder) eventWith(e *oncelog.Event, more func(name []byte) (known bool
 		return d.scan.skip()
 	}
 	var f fieldSet
-	err := d.scan.members(func(name []byte) error {
+	decode := func(name []byte) error {
 		if more != nil {
 			if known, err := more(name); known {
 				return err
 			}
 		}
 		return d.field(e, &f, name)
-	})
-	if err != nil {
+	}
+	if err := d.scan.members(func(name []byte) error { return d.leaveMember(name, decode(name)) }); err != nil {
 		return err
 	}
-	d.member = ""
 	return d.validate(e, &f)
+}
+
+// leaveMember takes the outcome of decoding a member. It makes sure that an error blames this member, and that a later
+// one doesn't.
+func (d *Decoder) leaveMember(name []byte, err error) error {
+	d.member = ""
+	if err != nil {
+		d.member = string(name)
+	}
+	return err
 }
 
 // field decodes one member of an event.

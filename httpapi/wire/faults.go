@@ -28,6 +28,10 @@ type errorList struct {
 // add adds an error of a field. element is the index of the event in its batch, or noElement.
 // member is "" for an error of the event itself.
 func (l *errorList) add(element int, member, detail string) {
+	l.addAt(pointerOf(element, member), detail)
+}
+
+func pointerOf(element int, member string) string {
 	pointer := ""
 	if element != noElement {
 		pointer = "/" + strconv.Itoa(element)
@@ -35,7 +39,7 @@ func (l *errorList) add(element int, member, detail string) {
 	if member != "" {
 		pointer += "/" + pointerEscaper.Replace(clip([]byte(member)))
 	}
-	l.addAt(pointer, detail)
+	return pointer
 }
 
 // addAt adds an error of the value at a pointer.
@@ -61,6 +65,14 @@ func (l *errorList) err() error {
 	}
 	return &oncelog.ValidationError{Fields: fields, What: l.what}
 }
+
+// elementError names the event of a batch that isn't I-JSON or is too large. It has the text and the kind of its cause.
+type elementError struct {
+	error
+	fault oncelog.FieldError
+}
+
+func (e *elementError) Unwrap() error { return e.error }
 
 // FieldErrors returns the errors of an event as a list, for the response to an invalid line. If err
 // isn't an [oncelog.ValidationError], it becomes the only entry.

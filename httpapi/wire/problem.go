@@ -159,6 +159,9 @@ func ProblemOf(err error) Problem {
 		if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
 			p.Errors = firstFaults(early.Fields)
 		}
+		if broken, ok := errors.AsType[*elementError](err); ok {
+			p.Errors = []oncelog.FieldError{broken.fault}
+		}
 		errors.As(err, &p.Trimmed)
 		errors.As(err, &p.OverLimit)
 		errors.As(err, &p.Stored)

@@ -62,15 +62,32 @@ func (s *Server) follow(
 	if cause := context.Cause(ctx); errors.Is(cause, oncelog.ErrUnavailable) {
 		err = cause
 	}
-	if err != nil && s.stopping.Err() != nil {
-		err = errStopping
+	return l.putOffIfTemporary(r, err)
+}
+
+// putOffIfLive takes an error of GET /events from before the handler has chosen the form of its response.
+func (s *Server) putOffIfLive(w http.ResponseWriter, r *http.Request, err error) error {
+	if media, _ := accept(r.Header, mediaJSON, mediaLines, mediaCloudEvents, mediaStream); media != mediaStream {
+		return err
 	}
-	status := wire.ProblemOf(err).Status
-	if err != nil && (status == http.StatusTooManyRequests || status >= http.StatusInternalServerError) {
-		l.putOff(s.report(r, err), retryTime())
+	w.Header()["Vary"] = varyAccept
+	l := &liveStream{server: s, out: s.newStreamWriter(w, r, streamType)}
+	return l.putOffIfTemporary(r, err)
+}
+
+// putOffIfTemporary asks the client to reconnect if that may help. It returns any other error.
+func (l *liveStream) putOffIfTemporary(r *http.Request, err error) error {
+	if err == nil {
 		return nil
 	}
-	return err
+	if l.server.stopping.Err() != nil {
+		err = errStopping
+	}
+	if status := wire.ProblemOf(err).Status; status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
+		return err
+	}
+	l.putOff(l.server.report(r, err), retryTime())
+	return nil
 }
 
 // retryTime returns how long a client should wait before it reconnects after its stream ends. The

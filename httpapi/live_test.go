@@ -242,6 +242,26 @@ func TestLiveStreamWithoutAQuorum(t *testing.T) {
 	})
 }
 
+// After an error status, a browser would never reconnect.
+func TestALiveStreamOfNewEventsWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog).fill(1, `{}`)
+		log.noQuorum.Store(true)
+		f := follow(t, log, "/events?after=last", "")
+		<-f.ended
+		require.Regexp(t, unavailable, f.next())
+
+		f = follow(t, log, "/events?after=last&consistency=stale", "")
+		require.Contains(t, f.next(), "event: live\nid: 1\n")
+		publishTo(t, log, "order")
+		require.Contains(t, f.next(), "id: 2\n")
+
+		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?after=last", "").Code)
+		require.Equal(t, http.StatusOK, call(t, log, "GET", "/events?after=last&consistency=stale", "").Code)
+	})
+}
+
 // A stale read may reach a node that isn't up to date.
 func TestStaleReadersMayBeAhead(t *testing.T) {
 	t.Parallel()

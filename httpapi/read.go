@@ -42,7 +42,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	newOnly, err := s.startAtNewest(r, p)
 	if err != nil {
-		return err
+		return s.putOffIfLive(w, r, err)
 	}
 	q, c, err := p.query()
 	if err != nil {
@@ -121,8 +121,12 @@ func (s *Server) startAtNewest(r *http.Request, p params) (bool, error) {
 		p.values.Del("after")
 		return false, nil
 	}
+	c, err := p.consistency()
+	if err != nil {
+		return false, err
+	}
 	return true, s.withTimeout(r, func(ctx context.Context) error {
-		newest, err := s.position(ctx, oncelog.Linearizable)
+		newest, err := s.position(ctx, c)
 		p.values.Set("after", strconv.FormatUint(newest, 10))
 		return err
 	})

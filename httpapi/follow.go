@@ -47,7 +47,7 @@ func (s *Server) follow(
 	if q.Limit > 0 {
 		l.left = q.Limit
 	}
-	warn := s.warnerFor(w, r, q)
+	warn := s.warnerFor(w, r, q, movingStartWarnings(r)...)
 	l.check = func(newest uint64, c oncelog.Consistency) error {
 		warn() // the node has caught up, or has given up on that
 		return s.checkPlace(w.Header(), p, placeOf(r, p, &q), newest, c)

@@ -125,6 +125,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !created {
+		wire.SetWarnings(w.Header(), keepWarnings(&m, &status.Meter))
 		return answer(s, w, http.StatusOK, &status, wire.AppendMeterStatus)
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.

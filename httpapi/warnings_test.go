@@ -65,3 +65,40 @@ func TestPermalinksKeepTheirMeaningOfBrackets(t *testing.T) {
 	}
 	require.Equal(t, http.StatusBadRequest, log.get(t, "/events?lists=false").Code)
 }
+
+func TestALiveStreamWithARelativeStartGetsAWarning(t *testing.T) {
+	t.Parallel()
+	warnings := func(since string, headers ...string) string {
+		w := call(t, new(fakeLog).fill(1, `{}`), "HEAD", "/events?since="+since, "", headers...)
+		require.Equal(t, http.StatusOK, w.Code)
+		return w.Header().Get(wire.WarningsHeader)
+	}
+	const live = "Accept: text/event-stream"
+	for _, since := range []string{"now", "5m", "today", "this-year"} {
+		require.Contains(t, warnings(since, live), "after=last", since)
+		require.Contains(t, warnings(since, live, "Last-Event-ID: 1"), "after=last", since)
+		require.Empty(t, warnings(since), "links have absolute times")
+	}
+	for _, since := range []string{"2026-03", "2026-03-01T00:00:00+01:00", "1772323200"} {
+		require.Empty(t, warnings(since, live), since)
+	}
+}
+
+func TestOnlyTotalsWarnOfADayWithoutItsLastSecond(t *testing.T) {
+	t.Parallel()
+	log := newScanner(`{}`)
+	for parameters, next := range map[string]string{
+		"until=2026-03-31T23:59:59":                                       "2026-04-01",
+		"until=2026-03-31T23:59:59.999Z":                                  "2026-04-01",
+		"until=2026-03-31T21:59:59Z&zone=Europe/Berlin":                   "2026-04-01",
+		"until=2026-03-31T23:59:59Z&zone=Europe/Berlin":                   "2026-04-01T02:00:00+02:00",
+		"since=2026-03-01T00:00:00-05:00&until=2026-03-31T23:59:59-04:00": "2026-04-01T04:00:00Z",
+	} {
+		require.Contains(t, log.get(t, "/aggregate?"+parameters).Body.String(), "write "+next+`"`, parameters)
+		// Released commands stop an erasure at any warning about its events.
+		require.NotContains(t, log.get(t, "/events?"+parameters).Header(), wire.WarningsHeader, parameters)
+	}
+	for _, parameters := range []string{"until=2026-04-01", "until=2026-03-31T12:59:59", "until=2026-03-31T23:59:58", "since=2026-03-31"} {
+		require.NotContains(t, log.get(t, "/aggregate?"+parameters).Body.String(), "exclusive", parameters)
+	}
+}

@@ -30,7 +30,8 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 }
 
 // CreateMeter creates a meter, unless the same one exists. The meter counts the stored events in the
-// background: [Client.AwaitMeter] waits until it can be used.
+// background: [Client.AwaitMeter] waits until it can be used. If the meter exists with another
+// [oncelog.Meter.Keep], that stays, and CreateMeter logs a warning, or passes it to [OnWarning].
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
 // [oncelog.MaxMeters], and an [oncelog.ErrFixed] if no revision of the meter has this definition. It's an
@@ -50,7 +51,8 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	return ask(ctx, c, r, wire.DecodeMeterStatus)
+	r.reviewed = true
+	return ask(c.loggingWarnings(ctx), c, r, wire.DecodeMeterStatus)
 }
 
 // ChangeMeter changes how a meter reads new events, or its protection. Its rows, holds, thresholds and statements stay.

@@ -15,7 +15,7 @@ type warningKey struct{}
 // OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
 // warning about their query. They call it before they yield the first event, in the goroutine that
 // iterates. [Client.Consumer], [Client.AwaitConsumer] and [Client.ConsumerState] do the same for a
-// consumer's settings. The warnings of [Client.Aggregate] are in its result.
+// consumer's settings, and [Client.CreateMeter] for a meter's. The warnings of [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
 }
@@ -36,7 +36,7 @@ func reportWarnings(ctx context.Context, h http.Header) {
 	}
 }
 
-// loggingWarnings returns a context that logs the warnings about a consumer, unless the caller takes them.
+// loggingWarnings returns a context that logs the warnings about a consumer or a meter, unless the caller takes them.
 func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 	if ctx.Value(warningKey{}) != nil {
 		return ctx
@@ -48,6 +48,9 @@ func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 		}
 		if w.Code == oncelog.WarnMissingKey {
 			logger.WarnContext(ctx, "a consumer's events lack its key", "detail", w.Detail)
+		}
+		if w.Parameter == "keep" {
+			logger.WarnContext(ctx, "a meter has another keep", "detail", w.Detail)
 		}
 	})
 }

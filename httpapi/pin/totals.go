@@ -87,7 +87,7 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		if t.Count > 0 {
 			warnings = slices.DeleteFunc(warnings, query.ExplainsNoMatch)
 		}
-		t.Warnings = slices.Concat(warnings, query.LastDayWarnings(a.Since, a.Until, a.Zone), t.Warnings)
+		t.Warnings = slices.Concat(warnings, query.UntilWarnings(a.Since, a.Until, a.Zone), t.Warnings)
 		return use(t, rows)
 	})
 	if errors.Is(err, context.DeadlineExceeded) && wire.ProblemOf(err).Code == wire.CodeInternal {

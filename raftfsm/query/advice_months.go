@@ -9,6 +9,35 @@ import (
 
 // The warnings in this file aren't among the [Doubts], because those stop an erasure, or the creation of a meter.
 
+// UntilWarnings returns the warnings about a range whose author probably thinks that it includes until.
+func UntilWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
+	return append(LastDayWarnings(since, until, zoneName), lastSecondWarnings(since, until, zoneName)...)
+}
+
+// lastSecondWarnings returns a warning if a range ends at 23:59:59 or 23:59:59.999.
+func lastSecondWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
+	zone, err := LoadZone(zoneName)
+	if err != nil {
+		return nil
+	}
+	next := until.Truncate(time.Second).Add(time.Second).In(zone)
+	missing, isRound := map[time.Duration]string{time.Second: "second", time.Millisecond: "millisecond"}[next.Sub(until)]
+	beginsDay := func(t time.Time) bool { return t.Day() != t.Add(-time.Nanosecond).Day() }
+	// The offset that until was written with is unknown here, but the range's length gives it away. A day can have 23 hours.
+	length := next.Sub(since)
+	spansDays := !since.IsZero() && length >= 23*time.Hour && length%time.Hour == 0 && next.Second() == 0
+	endsDay := beginsDay(next) || beginsDay(next.UTC()) || spansDays
+	if !isRound || !endsDay {
+		return nil
+	}
+	remedy := next.Format(time.RFC3339)
+	if beginsDay(next) {
+		remedy = next.Format(time.DateOnly)
+	}
+	detail := fmt.Sprintf("it's exclusive, so the last %s is left out; to include it, write %s", missing, remedy)
+	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: until.In(zone).Format(time.RFC3339Nano), Detail: detail}}
+}
+
 // LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month.
 func LastDayWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
 	if since.IsZero() || !until.After(since) {

@@ -42,6 +42,23 @@ class Blocking(Customer, unittest.TestCase):
         self.assertEqual(log.aggregate(topics=self.name, sum="tokens").skipped,
                          [{"field": "tokens", "count": 1, "first_id": receipt.id}])
 
+    def test_a_key_that_was_refused_earlier_says_so(self):
+        event = dict(payload={"customer": self.name, "tokens": 5}, event_id=self.name, timestamp=MARCH)
+
+        async def retry_twice(client):
+            calls = [client.publish("usage", **event, limits={"tokens": 5}) for _ in range(2)]
+            return await asyncio.gather(*calls, return_exceptions=True)
+
+        self.assertRaises(oncelog.OverLimit, log.publish, "usage", **event, limits={"tokens": 4})
+        for error in asyncio.run(retry_twice(oncelog.AsyncClient(timeout=60))):
+            self.assertIn("refused earlier", str(error))
+
+    def test_a_meter_with_another_keep_warns(self):
+        definition = dict(topics="usage", sum="tokens", by="customer", window="month")
+        with self.assertLogs("oncelog", "WARNING") as logged:
+            log.create_meter("tokens", **definition, keep="100y")
+        self.assertIn("PUT /meters/tokens/keep", logged.output[0])
+
     def test_a_worker_that_drops_a_topic_warns(self):
         stop = threading.Event()
         stop.set()

@@ -97,6 +97,12 @@ test("a saved event is resent unchanged", async () => {
   assert.deepEqual([status, conflict], ["duplicate", false]);
 });
 
+test("a meter with another keep warns", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  await log.createMeter("tokens", { topics: "usage", sum: "tokens", by: "customer", window: "month", keep: "100y" });
+  assert.match(warn.mock.calls[0].arguments[0], /PUT \/meters\/tokens\/keep/);
+});
+
 test("a worker that drops a topic warns", async (t) => {
   const [name, signal] = [randomUUID(), AbortSignal.abort()];
   const warn = t.mock.method(console, "warn", () => {});

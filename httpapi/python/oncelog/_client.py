@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, overload
 from urllib.parse import quote
 
+import httpx
+
 from . import _events, _queries, _settings
 from ._events import Event, Receipt, complete, encode
 from ._hold import AsyncHold, PendingHold
@@ -15,7 +17,7 @@ from ._nodes import Nodes
 from ._queries import Pages, Totals, conditions, names, select
 from ._queue import Call
 from ._refunds import RefundReceipt, read_refund
-from ._runtime import Runtime, Tasks
+from ._runtime import Runtime, Tasks, logger
 from ._statements import History, PartialHistory, Statement, read_history, read_partial_history, read_statement
 from ._thresholds import Numbers, Thresholds, numbers, read_thresholds, thresholds_path
 from ._types import (
@@ -75,7 +77,7 @@ class AsyncClient:
             also={kind: names(given) for kind, given in also.items()} if also else None)
         body = encode({field: value for field, value in fields.items() if value is not None})
         path, pause = f"/meters/{quote(name, safe='')}", 0.01
-        while not await Call(self._nodes, "PUT", path, body).run(lambda meter: bool(loads(meter.content)["ready"])):
+        while not await Call(self._nodes, "PUT", path, body).run(_is_ready):
             await self._nodes.runtime.wait((), pause)
             pause = min(2 * pause, 1)
 
@@ -162,3 +164,13 @@ class AsyncClient:
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+
+def _is_ready(meter: httpx.Response) -> bool:
+    """Report whether a meter is ready. If so, log the warning about an ignored `keep`."""
+    if not loads(meter.content)["ready"]:
+        return False
+    for warning in loads(meter.headers.get("Oncelog-Warnings", "[]").encode()):
+        if warning.get("parameter") == "keep":
+            logger.warning("%s", warning["detail"])
+    return True

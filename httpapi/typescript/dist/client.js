@@ -74,8 +74,18 @@ export class Client {
         const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
         const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
         const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
-        const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
-        for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
+        const read = ({ headers, text }) => {
+            const { ready } = JSON.parse(text);
+            if (ready === false)
+                return false; // Only the last response is worth a warning.
+            for (const { parameter, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
+                if (parameter === "keep")
+                    console.warn(`oncelog: ${detail}`);
+            }
+            return true;
+        };
+        const isReady = () => new Call(this.#cluster, request).run(read);
+        for (let pause = 10; !(await isReady()); pause = Math.min(2 * pause, 1000))
             await sleep(pause);
     }
     /** Reads a meter's current definition, with the fields of GET /meters/{name}. */

@@ -4,7 +4,7 @@ import { Cluster } from "./exchange.js";
 import { rejectUnknown } from "./errors.js";
 import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
-import { nodesOf, Token } from "./node.js";
+import { nodesOf, type Response, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
 import { conditions, events, names, report, select } from "./queries.js";
 import { Call } from "./queue.js";
@@ -84,8 +84,16 @@ export class Client {
     const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
     const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
     const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
-    const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
-    for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000)) await sleep(pause);
+    const read = ({ headers, text }: Response) => {
+      const { ready } = JSON.parse(text);
+      if (ready === false) return false; // Only the last response is worth a warning.
+      for (const { parameter, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
+        if (parameter === "keep") console.warn(`oncelog: ${detail}`);
+      }
+      return true;
+    };
+    const isReady = () => new Call(this.#cluster, request).run(read);
+    for (let pause = 10; !(await isReady()); pause = Math.min(2 * pause, 1000)) await sleep(pause);
   }
 
   /** Reads a meter's current definition, with the fields of GET /meters/{name}. */

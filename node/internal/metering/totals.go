@@ -54,7 +54,7 @@ func (s *Service) readMeter(
 	selection.FillUntil(now)
 	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = append(t.Warnings, query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})...)
-		t.Warnings = append(t.Warnings, query.LastDayWarnings(q.Since, q.Until, m.Zone)...)
+		t.Warnings = append(t.Warnings, query.UntilWarnings(q.Since, q.Until, m.Zone)...)
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
 		}

@@ -82,4 +82,10 @@ func TestAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
 	erased := do(t, "", strings.Fields("export erase "+files+" --topic a --yes"+short)...)
 	require.Equal(t, cli.ExitGood, erased.status, erased.err)
 	require.Zero(t, warnings("erase --topic a --yes"+short))
+
+	const lastSecond = " --since 2026-10-01 --until 2026-10-31T23:59:59"
+	for _, read := range []string{"events", "events --zone Asia/Tokyo", "aggregate", "export --dir " + t.TempDir()} {
+		assert.Equal(t, 1, warnings(read+lastSecond), read)
+	}
+	assert.Zero(t, warnings("erase --topic a --yes"+lastSecond))
 }

@@ -32,9 +32,9 @@ func (s *Selection) StartWarning(ctx context.Context, c *console.Console) contex
 	return client.OnWarning(ctx, func(w oncelog.Warning) { s.Warner.Warn(w) })
 }
 
-// WarnOfLastDay warns if a month lacks its last day. StartWarning leaves that out, because it would stop an erasure.
-func (s *Selection) WarnOfLastDay() {
-	s.Warner.Warn(query.LastDayWarnings(s.Query.Since, s.Query.Until, s.Zone)...)
+// WarnOfUntil warns if the range lacks its last day or second. StartWarning leaves that out, because it would stop an erasure.
+func (s *Selection) WarnOfUntil() {
+	s.Warner.Warn(query.UntilWarnings(s.Query.Since, s.Query.Until, s.Zone)...)
 }
 
 // Doubts returns the warnings about the selection that need no node.

@@ -192,7 +192,7 @@ func exportEvents(
 	ctx context.Context, c *console.Console, log *client.Client, o *exportOptions, s export.Selection,
 ) error {
 	ctx = o.StartWarning(ctx, c)
-	o.WarnOfLastDay()
+	o.WarnOfUntil()
 	shown := &shownExport{log, c, &o.Selection, console.NewProgressLine(c, false)}
 	report := Report{Files: []export.File{}}
 	options := export.Options{

@@ -362,7 +362,8 @@ func warnOfGrants(ctx context.Context, c *console.Console, log *client.Client, m
 }
 
 func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
-	status, err := log.CreateMeter(ctx, *m)
+	// The command has its own warnings, which name commands instead of requests.
+	status, err := log.CreateMeter(client.OnWarning(ctx, func(oncelog.Warning) {}), *m)
 	if err != nil {
 		return err
 	}

@@ -136,7 +136,7 @@ func (o *eventsOptions) complete(changed func(string) bool) error {
 // showEvents shows all events that match, or only the newest.
 func showEvents(ctx context.Context, c *console.Console, log *client.Client, o eventsOptions, newest bool) (err error) {
 	ctx = o.StartWarning(ctx, c)
-	o.WarnOfLastDay()
+	o.WarnOfUntil()
 	shown := 0
 	consistency := cli.ConsistencyOf(o.consistency)
 	events := log.Events(ctx, o.Query, consistency)

@@ -83,6 +83,7 @@ func follow(ctx context.Context, c *console.Console, o readOptions, newest bool)
 	ctx, stop := c.WhileRead(ctx)
 	defer stop()
 	ctx = f.StartWarning(ctx, c)
+	f.WarnOfUntil()
 	err = f.showAll(ctx, newest)
 	if ctx.Err() != nil {
 		return nil

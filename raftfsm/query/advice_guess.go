@@ -40,7 +40,7 @@ func guessField(s *subject, paths []string) string {
 		switch plain := anIndex.ReplaceAllString(path, ""); {
 		case plain == wanted:
 			same = path
-		case nested == "" && strings.HasSuffix(plain, "."+wanted):
+		case (nested == "" || path == nested+"[]") && strings.HasSuffix(plain, "."+wanted):
 			nested = path
 		}
 	}
@@ -59,12 +59,25 @@ func guessField(s *subject, paths []string) string {
 	case nested != "":
 		guess = nested
 	default:
-		guess = Closest(generalPath(s.Field), append(paths, "topic", "source", "event_id"))
+		own := []string{"topic", "source", "event_id"}
+		guess = Closest(generalPath(s.Field), append(paths, own...))
+		if guess == "" || slices.Contains(own, guess) {
+			return didYouMean(guess)
+		}
 	}
 	if s.parameter != "where" && strings.Contains(guess, "[]") {
-		guess = pointerTo(strings.ReplaceAll(guess, "[]", "[0]"))
+		return didYouMean(pointerTo(strings.ReplaceAll(guess, "[]", "[0]")))
 	}
-	return didYouMean(guess)
+	return didYouMean(fieldAt(guess))
+}
+
+// fieldAt returns how to write the field at a path into the payload. Some paths would mean something else without
+// a prefix, such as timestamp or payload.action.
+func fieldAt(path string) string {
+	if f, err := eval.ParseField(path); err == nil && f.Origin == eval.AtDottedPath && f.Path == path {
+		return path
+	}
+	return "payload." + path
 }
 
 // misfitOfShape returns advice if a condition compares a whole list or object, or numbers as texts.

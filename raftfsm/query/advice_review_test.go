@@ -330,3 +330,18 @@ func FuzzReview(f *testing.F) {
 		query.Review(t.Context(), l, a, nil)
 	})
 }
+
+func TestASuggestedFieldFindsItsEvents(t *testing.T) {
+	t.Parallel()
+	l := usageLog()
+	l.add("hook", "2026-03-03T00:00:00Z", `{"payload":{"action":1,"labels":[1]},"timestamp":1}`)
+	for wrong, right := range map[string]string{
+		"payload.action":   "payload.payload.action",
+		"action":           "payload.payload.action",
+		"payload.labels[]": "payload.payload.labels[]",
+		"time_stamp":       "payload.timestamp",
+	} {
+		require.Contains(t, ask(t, l, "where "+wrong+"=1", nil), fmt.Sprintf("did you mean %q?", right))
+		require.Equal(t, "1", ask(t, l, "where "+right+"=1", nil))
+	}
+}

@@ -36,7 +36,7 @@ func newParams(r *http.Request, known ...string) (params, error) {
 	}
 	for name, all := range values {
 		if !slices.Contains(known, name) {
-			return params{}, badRequest("unknown parameter %q", name)
+			return params{}, badRequest("unknown parameter %q%s", name, parameterHint(r, name, all[0], known))
 		}
 		if len(all) > 1 && !slices.Contains(repeatable, name) {
 			return params{}, badRequest("the parameter %s is given %d times", name, len(all))

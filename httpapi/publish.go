@@ -148,7 +148,7 @@ func (s *Server) receiveWithin(w http.ResponseWriter, r *http.Request, longest t
 	}
 	size, err := decode(in)
 	if err != nil {
-		return 0, err
+		return 0, withArrayHint(err, r, in.body)
 	}
 	memory.shrink(size)
 	return timeout, nil

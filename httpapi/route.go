@@ -214,7 +214,7 @@ func (s *Server) serveRoute(plain http.ResponseWriter, r *http.Request, rt *rout
 // dispatch calls the handler of a route, which is nil if the path has none.
 func (s *Server) dispatch(w http.ResponseWriter, r *http.Request, rt *route) error {
 	if rt == nil {
-		return fmt.Errorf("%w: there is no path %.100q; /openapi.json lists them", oncelog.ErrNotFound, r.URL.Path)
+		return fmt.Errorf("%w: there is no path %.100q; %s", oncelog.ErrNotFound, r.URL.Path, pathHint(r.URL.Path))
 	}
 	h, isRead := rt.handlers[r.Method], r.Method == http.MethodGet || r.Method == http.MethodHead
 	if h == nil {

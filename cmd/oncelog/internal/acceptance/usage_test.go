@@ -119,6 +119,40 @@ func TestWrongUse(t *testing.T) {
 	require.Contains(t, f.err, `inbox.a: scheme "": must be github, stripe or standard`)
 }
 
+func TestAWrongGuessGetsAHint(t *testing.T) {
+	t.Parallel()
+	for line, hint := range map[string]string{
+		"leader":                     `"oncelog status"`,
+		"members":                    `"oncelog status"`,
+		"count --topic order":        `"oncelog aggregate"`,
+		"meter list":                 `"oncelog meter"`,
+		"cluster status":             `"oncelog status"`,
+		"cluster status --targets h": `"oncelog status"`,
+		"status --url h":             "use --targets",
+		"--url h status":             "use --targets",
+		"publish --id 1":             "use --event-id",
+		"get --id 1":                 `"oncelog get 40061"`,
+		"serve --url h":              "the flags of oncelog serve are",
+	} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			f := do(t, "", strings.Fields(line)...)
+			require.Equal(t, cli.ExitUsage, f.status, f.err)
+			require.Contains(t, f.err, hint)
+		})
+	}
+}
+
+func TestNoDestructiveCommandIsSuggested(t *testing.T) {
+	t.Parallel()
+	for line, destructive := range map[string]string{
+		"leader": "leave", "lease": "leave", "era": "erase", "refuse": "refund", "meter format": "forget",
+		"meter re": "remove", "token invoke": "revoke", "consumers peek": "seek", "backup restart": "restore",
+	} {
+		require.NotRegexp(t, `did you mean.*\b`+destructive+`\b`, do(t, "", strings.Fields(line)...).err, line)
+	}
+}
+
 // A shell variable that isn't set must not make a command read, publish or allow the wrong thing.
 // The command fails before it contacts a node.
 func TestEmptyValuesAreRefused(t *testing.T) {

@@ -32,7 +32,10 @@ func CheckCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if near := root.SuggestionsFor(args[0]); len(near) > 0 {
+	if hint := hintFor(root, args[0]); hint != "" {
+		return Usagef("unknown command %q; %s", args[0], hint)
+	}
+	if near := suggestionsFor(root, args[0]); len(near) > 0 {
 		return Usagef("unknown command %q; did you mean %s?", args[0], strings.Join(near, " or "))
 	}
 	var names []string

@@ -45,6 +45,9 @@ func MaxArgs(n int) cobra.PositionalArgs {
 		if len(args) <= n {
 			return nil
 		}
+		if hint := hintFor(cmd, args[n]); hint != "" {
+			return Usagef("unexpected argument %q: %s", args[n], hint)
+		}
 		if topic := cmd.Flags().Lookup("topic"); topic != nil && topic.Usage == TopicHelp {
 			return Usagef("unexpected argument %q: to select a topic, write --topic %s",
 				args[n], shellwords.Quote(flagtype.Join(args[n])))
@@ -60,12 +63,8 @@ func FlagError(cmd *cobra.Command, err error) error {
 	var bad *pflag.InvalidValueError
 	var missing *pflag.ValueRequiredError
 	switch {
-	case errors.As(err, &unknown) && !cmd.HasParent() && cmd.Flags().NArg() > 0:
-		// The flags belong to a command whose name is wrong.
-		return CheckCommand(cmd, cmd.Flags().Args())
 	case errors.As(err, &unknown):
-		return Usagef("unknown flag %s; the flags of %s are %s",
-			dashed(unknown.GetSpecifiedName()), cmd.CommandPath(), "--"+strings.Join(FlagNames(cmd.Flags()), ", --"))
+		return unknownFlagError(cmd, dashed(unknown.GetSpecifiedName()))
 	case errors.As(err, &bad):
 		expected := ExpectedValue(bad.GetFlag(), bad.Unwrap())
 		return Usagef("--%s %q: must be %s", bad.GetFlag().Name, bad.GetValue(), expected)
@@ -74,6 +73,17 @@ func FlagError(cmd *cobra.Command, err error) error {
 			missing.GetFlag().Name, ExpectedValue(missing.GetFlag(), errors.New("see the help")))
 	}
 	return UsageError{Err: err}
+}
+
+func unknownFlagError(cmd *cobra.Command, flag string) error {
+	// The flag may belong to a command whose name is wrong.
+	if args := cmd.Flags().Args(); len(args) > 0 && (!cmd.HasParent() || hintFor(cmd, args[0]) != "") {
+		return CheckCommand(cmd, args)
+	}
+	if hint := hintFor(cmd, flag); hint != "" {
+		return Usagef("unknown flag %s; %s", flag, hint)
+	}
+	return Usagef("unknown flag %s; the flags of %s are --%s", flag, cmd.CommandPath(), strings.Join(FlagNames(cmd.Flags()), ", --"))
 }
 
 // ExpectedValue describes the values that a flag accepts. For this program's own types, that is the

@@ -61,6 +61,7 @@ func TestPageShowsEvents(t *testing.T) {
 	t.Run("keyboard", func(t *testing.T) { useOnlyTheKeyboard(t, home.NewTab(t, first.URL())) })
 	t.Run("live", func(t *testing.T) { watchLive(t, home, first) })
 	t.Run("slow question", func(t *testing.T) { askSlowly(t, home, first) })
+	t.Run("after the README", func(t *testing.T) { showTheReadmesEvents(t, home, first) })
 }
 
 func askForTokens(t *testing.T, page *browsertest.Page, n *cluster.Node) {

@@ -4,7 +4,7 @@
 import { add, isDecimal } from './decimal.js';
 import { h, s, update } from './dom.js';
 import { Series } from './totals.js';
-import { boundsOf, labelsOf, nameOf } from './windows.js';
+import { boundsOf, labelsOf, nameOf, withEmpty } from './windows.js';
 
 const colors = 6;
 const height = 220, above = 10, below = 24, left = 46;
@@ -63,14 +63,15 @@ export class Chart {
   #draw() {
     const width = this.#root.clientWidth;
     if (!this.#totals?.starts.length || !width) return;
-    this.#columns = columnsOf(this.#totals, this.#span, width);
+    const axis = axisOf(this.#totals, this.#span);
+    this.#columns = columnsOf(this.#totals, axis, width);
     const isStacked = this.#totals.isAdditive || !this.#totals.by;
     // A value that isn't a number has no height.
     const heights = this.#series.map(({ values }) => this.#columns.map(({ start }) => isDecimal(values.get(start)) ? Number(values.get(start)) : null));
     const ranges = isStacked ? stack(heights) : heights.map((row) => row.map((value) => value === null ? null : [value, value]));
     const scale = scaleOf(ranges.flat(2));
     const marks = isStacked ? bars : line;
-    this.#svg.replaceChildren(this.#band, ...grid(scale), ...ticks(this.#columns, this.#totals.window, width),
+    this.#svg.replaceChildren(this.#band, ...grid(scale), ...ticks(this.#totals, axis, width),
       ...ranges.map((row, rank) => s('g', { class: colorOf(rank) }, marks(row, this.#columns, scale.y))));
     this.#point(this.#cursor);
   }
@@ -110,9 +111,12 @@ function seriesOf({ series, isAdditive }) {
   return [...series.slice(0, colors), others];
 }
 
-function columnsOf({ starts, window }, span, width) {
+// axisOf returns the times at both ends of the chart.
+const axisOf = ({ starts, window }, span) =>
+  ({ from: Math.min(span.from, boundsOf(starts[0], window).from), to: Math.max(span.to, boundsOf(starts.at(-1), window).to) });
+
+function columnsOf({ starts, window }, { from, to }, width) {
   const all = starts.map((start) => ({ start, bounds: boundsOf(start, window) }));
-  const from = Math.min(span.from, all[0].bounds.from), to = Math.max(span.to, all.at(-1).bounds.to);
   const x = (time) => left + (width - left) * (time - from) / (to - from);
   return all.map(({ start, bounds }) => ({ start, bounds, x: (x(bounds.from) + x(bounds.to)) / 2, width: x(bounds.to) - x(bounds.from) }));
 }
@@ -147,8 +151,9 @@ const grid = ({ levels, y }) => levels.flatMap((level) => [
   s('text', { x: left - 8, y: y(level) + 4, 'text-anchor': 'end' }, Math.abs(level) < 1e15 ? compact.format(level) : level.toExponential(1).replace('+', '')),
 ]);
 
-// ticks labels as many columns as there is room for.
-function ticks(columns, window, width) {
+// ticks labels as many windows as there is room for, including those without events.
+function ticks({ starts, window }, axis, width) {
+  const columns = columnsOf({ starts: withEmpty(starts, window, axis), window }, axis, width);
   const chosen = [];
   for (const column of columns) {
     if (!chosen.length || column.x - chosen.at(-1).x >= tickGap && column.x < width - 20) chosen.push(column);

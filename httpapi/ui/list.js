@@ -9,6 +9,9 @@ import { isNumeric, plain } from './json.js';
 
 const pageSize = 50, previewBytes = 2048, maxColumns = 6;
 
+// A column that wants more characters than this has to share the room that is left.
+const longRoom = 30;
+
 // A live list drops its oldest rows beyond this number. Scrolling down loads them again.
 const maxLiveRows = 500;
 
@@ -102,8 +105,9 @@ export class EventList {
   #replace(events) {
     // The columns stay once there are rows, so that a live list doesn't jump.
     if (!this.#hasRows) {
-      this.fields = commonFields(events.map((event) => valuesOf(event.preview)));
-      this.#columns = this.fields.slice(0, maxColumns);
+      const payloads = events.map((event) => valuesOf(event.preview));
+      this.fields = commonFields(payloads);
+      this.#columns = filledColumns(this.fields.slice(0, maxColumns), payloads);
     }
     this.#hasRows = events.length > 0;
     $('list-head').replaceChildren(...headings(this.#columns));
@@ -119,22 +123,44 @@ export class EventList {
       const kinds = [numeric && 'number', isNumeric(json) && 'exact', errors.includes(name) && 'care'];
       return h('td', { class: kinds.filter(Boolean).join(' '), 'data-field': json && name, title: text }, text);
     };
-    // An event of another kind would be a row of blanks.
-    const fits = this.#columns.filter(({ name }) => values.has(name)).length * 2 > this.#columns.length;
     return h('tr', { 'data-id': id, class: errors.length > 0 && 'error' },
       h('td', { class: 'id' }, h('a', { href: linkToEvent(id) }, whole(id))),
       h('td', { class: 'when' }, this.#time(timestamp)),
       h('td', { class: 'topic', title: topic }, topic),
-      fits ? this.#columns.map(cell) : h('td', { class: 'other', colspan: this.#columns.length || 1 }, values.size ? summaryOf(values) : shorten(preview)));
+      fits(values, this.#columns) ? this.#columns.map(cell) : h('td', { class: 'other', colspan: this.#columns.length || 1 }, values.size ? summaryOf(values) : shorten(preview)));
   }
 }
 
-// headings returns the head of the table. Fields with longer values get more room.
+// fits reports whether an event is shown in columns. An event of another kind would be a row of blanks.
+const fits = (values, columns) => columns.filter(({ name }) => values.has(name)).length * 2 > columns.length;
+
+// filledColumns leaves out the fields that only events of another kind have.
+function filledColumns(columns, payloads) {
+  const fitting = payloads.filter((values) => fits(values, columns));
+  return columns.filter(({ name }) => fitting.some((values) => values.has(name)));
+}
+
+// widthsOf returns the width of each column in CSS. Fields with longer values get more room, but a long text
+// only gets what the short values leave.
+function widthsOf(columns) {
+  // The padding takes almost 6 characters, and later events may have a digit more.
+  const room = ({ name, longest }) => Math.min(60, Math.max(name.length, longest)) + 7;
+  const roomOf = (some) => some.reduce((sum, column) => sum + room(column), 0);
+  const long = columns.filter((column) => room(column) > longRoom);
+  const sharing = long.length ? long : columns;
+  const leastRoom = roomOf(columns) - roomOf(long) + long.length * longRoom / 2;
+  return columns.map((column) => {
+    if (sharing.includes(column)) return `${100 * room(column) / roomOf(sharing)}%`;
+    // In a narrow window, the table must still fit next to its margins and its first three columns.
+    return `min(${room(column)}ch, (100vw - 480px) * ${room(column) / leastRoom})`;
+  });
+}
+
+// headings returns the head of the table.
 function headings(columns) {
   const heading = (text, kind, style) => h('th', { scope: 'col', class: kind, title: text, style }, text);
-  const room = ({ name, longest }) => Math.min(60, Math.max(name.length, longest)) + 6;
-  const all = columns.reduce((sum, column) => sum + room(column), 0);
-  const fields = columns.map((column) => heading(column.name, column.numeric && 'number', `width: ${100 * room(column) / all}%;`));
+  const widths = widthsOf(columns);
+  const fields = columns.map((column, i) => heading(column.name, column.numeric && 'number', `width: ${widths[i]};`));
   return [heading('position', 'id'), heading('timestamp', 'when'), heading('topic', 'topic'), ...fields.length ? fields : [heading('payload')]];
 }
 

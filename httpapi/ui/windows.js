@@ -64,17 +64,47 @@ export function boundsOf(start, window) {
   return { since: start.slice(0, length), until: until.slice(0, length), from, to };
 }
 
+// withEmpty adds the starts of the windows without events, as far as they lie within a span. It only knows the
+// offsets of the given starts, so it adds times of day only between two starts with the same offset.
+export function withEmpty(starts, window, span) {
+  if (barsIn(span, window) > maxBars) return starts;
+  const hasDates = lengthOf(window) >= day, all = [...starts];
+  const fill = (start, step, { from, to }) => {
+    for (let next = shifted(start, window, step); ; next = shifted(next, window, step)) {
+      const bounds = boundsOf(next, window), middle = (bounds.from + bounds.to) / 2;
+      if (!(middle > from && middle < to)) return;
+      all.push(next);
+    }
+  };
+  if (hasDates) fill(starts[0], -1, span);
+  starts.forEach((start, i) => {
+    const next = starts[i + 1];
+    if (hasDates || next?.slice(19) === start.slice(19)) fill(start, 1, { ...span, to: next ? Date.parse(next) : span.to });
+  });
+  return all.sort((a, b) => Date.parse(a) - Date.parse(b));
+}
+
+// shifted moves a start by a number of windows, and keeps its offset.
+function shifted(start, window, count) {
+  const wall = new Date(`${start.slice(0, 19)}Z`);
+  if (window === 'year') wall.setUTCFullYear(wall.getUTCFullYear() + count);
+  else if (window === 'month') wall.setUTCMonth(wall.getUTCMonth() + count);
+  else wall.setTime(wall.getTime() + count * lengthOf(window));
+  return wall.toISOString().slice(0, 19) + start.slice(19);
+}
+
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 
 // labelsOf returns a short name for each window, given their starts in order. A name has the date or
-// the year only if it differs from the previous window's.
+// the year only if it differs from the previous window's. The first has its year if another year follows.
 export function labelsOf(starts, window) {
+  const spansYears = starts[0]?.slice(0, 4) !== starts.at(-1)?.slice(0, 4);
   return starts.map((start, i) => {
     const differs = (length) => start.slice(0, length) !== starts[i - 1]?.slice(0, length);
     const year = start.slice(0, 4), month = months[start.slice(5, 7) - 1], date = `${month} ${Number(start.slice(8, 10))}`;
     if (window === 'year') return year;
     if (window === 'month') return `${month} ${year}`;
-    if (lengthOf(window) >= day) return i > 0 && differs(4) ? `${date}, ${year}` : date;
+    if (lengthOf(window) >= day) return spansYears && differs(4) ? `${date}, ${year}` : date;
     const time = start.slice(11, lengthOf(window) < minute ? 19 : 16);
     return differs(10) ? `${date}, ${time}` : time;
   });

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -157,4 +158,34 @@ func (p *project) setIdentity(node string, s datadir.Identity) {
 	require.NoError(p.t, os.WriteFile(file, text, 0o600))
 	require.NoError(p.t, os.Chmod(file, 0o644), "the container's user reads it")
 	p.run("docker", "cp", file, p.container(node)+":/data/")
+}
+
+func TestTheGuidesNodeForTestsInAContainer(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/testing.md")
+	require.NoError(t, err)
+	command := regexp.MustCompile("(?s)docker run .*?\n```").FindString(string(guide))
+	require.NotEmpty(t, command, "the guide has no command for Docker")
+	p := newProject(t)
+	p.run("./containers", "image")
+	address := strings.TrimPrefix(p.targets[0], "https://")
+	command = strings.NewReplacer("127.0.0.1:8080", address, "oncelog serve", p.name+" serve", "```", "").Replace(command)
+
+	node := p.command(t.Context(), "sh", "-c", command)
+	node.Dir, err = filepath.Abs("../../docs/examples/billing")
+	require.NoError(t, err)
+	node.Stderr = t.Output()
+	input, err := node.StdinPipe()
+	require.NoError(t, err)
+	output, err := node.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, node.Start())
+	var ready struct{ URL string }
+	require.NoError(t, json.NewDecoder(output).Decode(&ready))
+	require.Equal(t, "http://localhost:8080", ready.URL)
+
+	require.Contains(t, p.run("curl", "-fsS", "--noproxy", "*", address+"/meters"), `"name":"wallet"`)
+	require.Contains(t, p.run("curl", "-fsS", "--noproxy", "*", address+"/test/clock"), "2030-01-15")
+	require.NoError(t, input.Close())
+	require.NoError(t, node.Wait())
+	require.Empty(t, p.run("docker", "ps", "--all", "--quiet", "--filter", "ancestor="+p.name))
 }

@@ -33,6 +33,8 @@ func TestARefusalNextToEnoughRoomSaysThatItIsOld(t *testing.T) {
 		receipts, err := log.PublishBatch(t.Context(), []oncelog.Event{usageEvent("r1", "acme", 5, "0")})
 		require.NoError(t, err)
 		require.ErrorContains(t, receipts[0].Err(), "this event was refused earlier")
+		_, err = log.Publish(t.Context(), usageEvent("r1", "acme", 5, "0"))
+		require.ErrorContains(t, err, "this event was refused earlier")
 	})
 }
 

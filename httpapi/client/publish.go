@@ -117,7 +117,7 @@ func (c *Client) publishOne(
 			receipt = oncelog.Receipt{
 				Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals, Left: over.Left, Resets: over.Resets,
 				MeterRemoved: over.MeterRemoved, Balances: over.Balances, WindowExpired: over.WindowExpired,
-				WindowEnds: over.WindowEnds, RetryAt: over.RetryAt,
+				WindowEnds: over.WindowEnds, RetryAt: over.RetryAt, RefusedEarlier: over.RefusedEarlier,
 			}
 		}
 		return p.OverLimit != nil

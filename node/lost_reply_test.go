@@ -43,7 +43,7 @@ func TestOnlyTheNamedTopicLosesItsReply(t *testing.T) {
 		}
 
 		// Any of these would otherwise lose the wrong reply, or none.
-		for _, body := range []string{`{"topics":["order"]}`, `{"topic":""}`, `{"topic":["order"]}`} {
+		for _, body := range []string{`{"topic":""}`, `{"topic":["order"]}`} {
 			require.Regexp(t, "^422.*/topic", postTo(t, n, "/test/lose-next-reply", body, nil))
 		}
 		require.Regexp(t, "^400", postTo(t, n, "/test/lose-next-reply?topic=order", "{}", nil))

@@ -1,8 +1,8 @@
 package wire
 
+// lostReplyDocument isn't strict, because earlier versions accept any object.
 type lostReplyDocument struct {
 	Topic *requiredText `json:"topic"`
-	strict
 }
 
 // LostReply decodes the body of POST /test/lose-next-reply. It returns "" if the body names no topic.

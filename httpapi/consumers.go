@@ -100,10 +100,11 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	var c oncelog.Consumer
 	var before oncelog.ConsumerSettings
 	var narrowed *narrowing
-	created, status := false, http.StatusOK
+	created, existed, status := false, false, http.StatusOK
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
 		before, err = s.cfg.Consumers.ConsumerSettings(ctx, name)
-		if err == nil {
+		existed = err == nil
+		if existed {
 			narrowed, err = s.findNarrowing(ctx, name, &before, &settings)
 		}
 		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
@@ -119,6 +120,8 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	if created {
 		s.auditChange(r, "consumer made", name, "consumer", name)
 		status = http.StatusCreated
+	} else if !existed { // Another request has just created it, as when replicas start together.
+		s.auditChange(r, "consumer made or changed", name, "consumer", name)
 	} else if !slices.Equal(c.Topics, before.Topics) || c.Source != before.Source || !slices.Equal(c.Where, before.Where) {
 		// Conditions can contain personal data, so the node's output only gets their number.
 		s.auditChange(r, "the consumer gets other events", name, "consumer", name,

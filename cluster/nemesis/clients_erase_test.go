@@ -40,6 +40,8 @@ type secrets struct {
 	sent, erased, searches int
 	// inColumns counts the erased events whose password was in a file of columns just before.
 	inColumns int
+	// attempted is the position of the last event whose erasure was requested.
+	attempted uint64
 	// gone is the position of the last erased event. All earlier ones of the topic are erased too.
 	gone atomic.Uint64
 	// streamed counts the events that the streams have delivered in time.
@@ -94,11 +96,17 @@ func (s *secrets) eraseNext(ctx context.Context, racing bool, patience time.Dura
 	}
 	request, cancel := context.WithTimeout(ctx, secretTimeout)
 	defer cancel()
-	if _, err := s.node().Client().Erase(request, oncelog.Erasure{IDs: []uint64{first.ID}}); err != nil {
+	isFirstAttempt := s.attempted != first.ID
+	s.attempted = first.ID
+	erased, err := s.node().Client().Erase(request, oncelog.Erasure{IDs: []uint64{first.ID}})
+	if err != nil {
 		if errors.Is(err, oncelog.ErrCursorAhead) || errors.Is(err, oncelog.ErrInvalid) {
 			s.fault(fmt.Errorf("the erasure of event %d: %w", first.ID, err))
 		}
 		return false
+	}
+	if isFirstAttempt && erased.Count != 1 {
+		s.fault(fmt.Errorf("the first erasure of event %d reports %d events", first.ID, erased.Count))
 	}
 	s.erased++
 	if wasInColumns {

@@ -130,12 +130,12 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	return ch
 }
 
-// useFeatures turns on all features, except those whose checks need virtual time. Half of the seeds back up to a bucket.
+// useFeatures turns on all features, except those whose checks need virtual time or a single log. Half of the seeds back up to a bucket.
 func (ch *chaos) useFeatures(t *testing.T) {
 	if ch.seed/2%2 == 0 {
 		ch.restores.useBucket(t)
 	}
-	ch.use(t, "erasures", "limits", "holds", "balances", "notices", "index", "columns", "rates", "keys", "bulk", "backups", "meters", "views")
+	ch.use(t, "erasures", "limits", "holds", "balances", "notices", "index", "columns", "rates", "keys", "bulk", "backups", "views")
 }
 
 // nodeEnded records a failure, unless a fault was supposed to end the node.

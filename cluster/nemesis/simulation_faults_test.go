@@ -25,7 +25,8 @@ type simulatedFault struct {
 }
 
 var (
-	crashFault = simulatedFault{"crash", (*simulation).crash, isRunning}
+	crashFault      = simulatedFault{"crash", (*simulation).crash, isRunning}
+	unheardHandover = simulatedFault{"handover, heard late", (*simulation).handOverUnheard, nil}
 
 	// nodeFaults can also hit a node that is alone.
 	nodeFaults = []simulatedFault{
@@ -47,13 +48,14 @@ var (
 		{"delay", (*simulation).delay, nil},
 		{"throttle", (*simulation).throttle, nil},
 		{"reset", (*simulation).reset, isRunning},
+		{"keep resetting", (*simulation).keepResetting, isRunning},
 	}
 	clusterFaults = []simulatedFault{
 		{"crash all", (*simulation).crashAll, isRunning},
 		{"replace", (*simulation).replace, (*simulation).mayReplace},
 		{"handover", (*simulation).handOver, isRunning},
 		{"handover, then isolate", (*simulation).handOverAndIsolate, isRunning},
-		{"split the leader off", (*simulation).splitLeader, nil},
+		unheardHandover,
 		{"fall behind", (*simulation).fallBehind, nil},
 		{"interrupt a copy", (*simulation).interruptCopy, (*simulation).mayNeedCopy},
 	}
@@ -213,6 +215,16 @@ func (s *simulation) reset(n *cluster.Node) {
 	}
 }
 
+// keepResetting breaks a node's connections so often that even a rare request is hit between its effect and its response.
+func (s *simulation) keepResetting(n *cluster.Node) {
+	s.nodes.Delay(n, 10*time.Millisecond)
+	s.unhealthy[n] = true
+	for range 10 {
+		s.pause(200 * time.Millisecond)
+		s.reset(n)
+	}
+}
+
 // handOver asks a node for a transfer of the leadership, and often returns while that is in progress.
 func (s *simulation) handOver(n *cluster.Node) {
 	patience := rig.Between(s.random, time.Millisecond, oneOf(s.random, 5*time.Millisecond, 300*time.Millisecond))
@@ -227,18 +239,24 @@ func (s *simulation) handOverAndIsolate(n *cluster.Node) {
 	s.isolate(n)
 }
 
-// splitLeader leaves the leader a minority, and makes the majority's election begin early. So for a moment, there are
-// two leaders that each have followers.
-func (s *simulation) splitLeader(*cluster.Node) {
+// handOverUnheard lets the leader and the largest minority hear of the next leader late. For a moment, there are two
+// leaders that each have their own followers.
+func (s *simulation) handOverUnheard(*cluster.Node) {
 	s.heal()
 	leader := s.leader()
-	s.split(leader)
-	for _, other := range s.others(leader) {
-		if s.silenced[[2]*cluster.Node{leader, other}] {
-			s.nodes.Network.Reset(leader.Name(), other.Name())
+	others := pick(s.random, s.plan.nodes, s.others(leader))
+	minority, majority := append([]*cluster.Node{leader}, others[s.plan.nodes/2+1:]...), others[:s.plan.nodes/2+1]
+	delay := rig.Between(s.random, 20*time.Millisecond, 100*time.Millisecond)
+	s.note("  %v hear %v after %s", minority, majority, delay)
+	for _, to := range minority {
+		for _, from := range majority {
+			s.nodes.Network.Delay(from.Name(), to.Name(), delay)
 		}
+		s.unhealthy[to] = true
 	}
-	s.pause(2 * time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+	defer cancel()
+	_, _ = leader.Client().TransferLeadership(ctx, majority[0].Name()) // a node that has just started may not be ready for it
 }
 
 // fallBehind lets a node miss so much that it may need a copy. It keeps running, with everything that it has in memory.

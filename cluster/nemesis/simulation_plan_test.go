@@ -54,12 +54,13 @@ func plainPlan(t *testing.T, features ...string) plan {
 var worstFaults = map[string]string{
 	"retention": "all clocks jump", "keys": "wrong clock", "rates": "wrong clock", "holds": "handover", "backups": "replace",
 	"refunds": "replies to clients lost", "meters": "fall behind", "balances": "fall behind", "columns": "fall behind",
+	"erasures": "keep resetting", "views": "keep resetting",
 }
 
 func randomPlan(seed uint64) plan {
 	random := rand.New(rand.NewPCG(seed, 0))
 	p := plan{
-		seed: seed, nodes: oneOf(random, 1, 3, 3, 3, 3, 3, 5), size: smallSize,
+		seed: seed, nodes: oneOf(random, 1, 3, 3, 3, 3, 5, 5), size: smallSize,
 		foundingFaults: oneOf(random, 0, 0, 0, 4), rounds: oneOf(random, 40, 60, 80),
 		snapshotBytes: oneOf[int64](random, 0, 8<<10, 8<<10, 128<<10), sendsCopies: random.IntN(3) > 0,
 		mixesSettings: random.IntN(3) == 0,
@@ -75,7 +76,7 @@ func randomPlan(seed uint64) plan {
 			p.features = append(p.features, f.name)
 		}
 	}
-	// This feature costs almost nothing, because it has no clients of its own.
+	// This feature costs almost nothing, because it publishes no events of its own.
 	if !slices.Contains(p.features, "meters") && random.IntN(2) == 0 {
 		p.features = append(p.features, "meters")
 	}
@@ -98,6 +99,10 @@ func randomPlan(seed uint64) plan {
 	worst := slices.IndexFunc(possible, func(f simulatedFault) bool { return f.name == worstFaults[main.name] })
 	if worst >= 0 && random.IntN(4) > 0 {
 		p.faults = append(p.faults, possible[worst])
+	}
+	// Only with five nodes can a former leader keep a follower.
+	if p.nodes == 5 {
+		p.faults = append(p.faults, unheardHandover)
 	}
 	return p
 }

@@ -98,6 +98,8 @@ const (
 	// times each key is published.
 	keysInUse          = 8
 	publicationsPerKey = 5
+	// trafficSources is the number of sources. A node only warms its cache of rows if a meter has that many.
+	trafficSources = 40
 	// trafficClients is the number of clients.
 	trafficClients = 32
 	// testsOwn is the number of the test's own client.
@@ -233,6 +235,7 @@ func (a *asker) compose(n *cluster.Node, size int, variants ...byte) ([]history.
 			ops[i].Key = ops[a.random.IntN(i)].Key
 		}
 		events[i] = rig.Event(ops[i].Key.Topic, ops[i].Key.EventID)
+		events[i].Source = fmt.Sprint("s", a.random.IntN(trafficSources))
 		events[i].Payload = payloads[ops[i].Payload]
 	}
 	a.published.Add(int64(size))

@@ -43,6 +43,7 @@ type workload struct {
 	refunds    *refunds
 	team       *team
 	viewing    *viewing
+	dashboard  *dashboard
 	restores   *restores
 	// notices is nil unless the meters have thresholds.
 	notices *history.Notices
@@ -61,6 +62,7 @@ func newWorkload(t *testing.T, tr *traffic, c *cluster.Cluster, dir string, note
 	w.refunds = &refunds{asker: tr.asker(w.aging.name + 1)}
 	w.team = &team{asker: tr.asker(w.refunds.name + 1 + refunders), cluster: c}
 	w.viewing = &viewing{traffic: tr, firstName: w.team.name + 1, secrets: w.secrets}
+	w.dashboard = &dashboard{asker: tr.asker(w.viewing.firstName + viewers)}
 	w.restores = &restores{workload: w, random: rand.New(rand.NewPCG(tr.seed, 3))}
 	t.Cleanup(func() { w.keepHistory(t) })
 	return w
@@ -92,7 +94,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "balances", start: w.wallets.start, run: w.wallets.run, finish: w.wallets.finish, check: w.wallets.requireBalanced},
 		{name: "notices", needs: []string{"limits", "balances"}, start: w.setThresholds},
 		{name: "index", needs: []string{"balances"}, configure: indexEveryOtherNode, run: w.lookups.run},
-		{name: "columns", configure: giveColumnsToTwoNodes, run: w.reports.run},
+		{name: "columns", needs: []string{"erasures"}, configure: giveColumnsToTwoNodes, run: w.reports.run},
 		{name: "rates", run: w.rates.run, check: w.rates.requireWithinLimits},
 		{name: "keys", actsAfter: 2 * time.Minute, run: w.shipper.run, finish: w.shipper.finish},
 		{name: "retention", actsAfter: agingRule.MaxAge, start: w.aging.start, run: w.aging.run, finish: w.aging.finish},
@@ -101,7 +103,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},
 		{name: "refunds", start: w.refunds.start, run: w.refunds.run, finish: w.refunds.finish, check: w.refunds.requireRefundedOnce},
-		{name: "meters", start: w.traffic.startMeter, check: w.traffic.requireMetered},
+		{name: "meters", start: w.dashboard.start, run: w.dashboard.run, check: w.dashboard.requireExact},
 		{name: "views", needs: []string{"erasures"}, start: w.viewing.start, run: w.viewing.run, check: w.viewing.requireWhole},
 	}
 }

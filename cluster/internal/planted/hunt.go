@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	cpuLimit  = 2 * time.Minute
+	// Most bugs take seconds to find. But that's a matter of chance, and bad luck must not fail the nightly run.
+	cpuLimit  = 5 * time.Minute
 	outputDir = "bin/planted"
 )
 

@@ -1,5 +1,5 @@
 // Planted measures how well the simulations find bugs. It compiles a simulation once for each bug in bugs.toml, and
-// runs it until it fails or has used two minutes of CPU time. It changes no file of the repository.
+// runs it until it fails or has used five minutes of CPU time. It changes no file of the repository.
 //
 // Run it with "make simulate-bugs". Its argument is a regular expression that selects bugs by their names.
 package main

@@ -13,7 +13,7 @@ import (
 // Serve starts a node, calls service, and closes the node after service has returned.
 //
 // It calls service immediately, so that a replica can respond to health checks while its cluster forms. Call
-// [Node.WaitReady] before work that can't wait for the cluster by itself.
+// [Node.WaitReady] before work that can't wait for the cluster on its own.
 //
 // The context of service ends with ctx, but the node keeps running, so that service can finish its work. The context
 // also ends if the node has failed, or has left its cluster.
@@ -24,7 +24,7 @@ import (
 //
 // On the clients from [Node.Client], a panic in a worker's handler is logged with its stack, and is a failed attempt.
 //
-// Serve returns the errors of the node and of service, except one that only says that service was told to stop,
+// Serve returns the errors of the node and of service, except an error that only says that service was told to stop,
 // such as [context.Canceled] or [http.ErrServerClosed].
 func Serve(ctx context.Context, config Config, service func(context.Context, *Node) error) (err error) {
 	n, err := New(config)

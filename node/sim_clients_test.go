@@ -106,7 +106,9 @@ func (c *simClients) read(ctx context.Context, m *machine, id string) {
 	if m.node.Load() != n { // the response never left the machine
 		return
 	}
-	assert.NotErrorIs(c.w.t, err, oncelog.ErrNotFound, "%s lacks %q", m, id)
+	if errors.Is(err, oncelog.ErrNotFound) {
+		c.w.t.Errorf("%s lacks %q", m, id)
+	}
 	if err == nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -101,8 +101,8 @@ func TestAViewShowsEachAcknowledgedEventOrFails(t *testing.T) {
 		for range 8 {
 			readers.Go(func() {
 				err := view.Read(t.Context(), func(*[]string) { t.Error("a read without a majority") })
-				assert.ErrorIs(t, err, oncelog.ErrUnavailable)
 				assert.True(t, client.Retryable(err))
+				assert.ErrorIs(t, err, oncelog.ErrUnavailable)
 			})
 		}
 		readers.Wait()

@@ -62,7 +62,7 @@ func TestAServiceOnlyReportsItsWorkAfterAStop(t *testing.T) {
 		}
 
 		require.NotContains(t, hearThrough(c.Crash), "goodbye")
-		_, err := get() //nolint:bodyclose // There is no response.
+		_, err := get()
 		require.Error(t, err)
 		c.Restart(n)
 		require.Empty(t, c.Events())

@@ -156,7 +156,7 @@ func (v *View[S]) load(ctx context.Context) error {
 
 // isBeforeItsStart reports whether the view is still reading the old events of some topics, and hasn't reached those
 // that retention had left of another. If retention then removes more, that topic just starts later. Starting over
-// could go on forever, because retention runs every few seconds.
+// could repeat forever, because retention runs every few seconds.
 func (v *View[S]) isBeforeItsStart() bool { return v.query.Whole == 0 && v.rest.After+1 < v.rest.Whole }
 
 const (

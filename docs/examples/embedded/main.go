@@ -17,12 +17,13 @@ import (
 )
 
 func main() {
+	log := slog.Default()
 	logMail := func(ctx context.Context, order oncelog.Event) error {
-		slog.InfoContext(ctx, "a real shop would send a mail now", "order", order.EventID)
+		log.InfoContext(ctx, "a real shop would send a mail now", "order", order.EventID)
 		return nil
 	}
-	if err := run(shop{mail: logMail, log: slog.Default()}); err != nil {
-		slog.Error("the replica has failed", "error", err)
+	if err := run(shop{mail: logMail, log: log}); err != nil {
+		log.Error("the replica has failed", "error", err)
 		os.Exit(1)
 	}
 }

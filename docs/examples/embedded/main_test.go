@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 // mailToFile adds the order's id to the mailbox. It then takes as long as the cart says, or panics.
 func mailToFile(_ context.Context, order oncelog.Event) error {
 	var cart struct {
-		Milliseconds time.Duration
+		Milliseconds int
 		Panic        bool
 	}
 	if err := json.Unmarshal(order.Payload, &cart); err != nil {
@@ -56,7 +56,7 @@ func mailToFile(_ context.Context, order oncelog.Event) error {
 	if cart.Panic {
 		panic("a bug in the mailer")
 	}
-	time.Sleep(cart.Milliseconds * time.Millisecond)
+	time.Sleep(time.Duration(cart.Milliseconds) * time.Millisecond)
 	return err
 }
 
@@ -125,7 +125,7 @@ func (r *replicas) send(i int, method, path, body string) (response string) {
 	testenv.Eventually(r.t, func() bool {
 		response = send(r.t, r.http, method, r.plan[i].URL()+path, body)
 		return strings.HasPrefix(response, "2") || strings.HasPrefix(response, "4")
-	}, 2*time.Minute, 20*time.Millisecond, "%s %s", method, path)
+	}, 2*time.Minute, 20*time.Millisecond, method, " ", path)
 	return response
 }
 
@@ -142,7 +142,7 @@ func (r *replicas) awaitConfirmed(id string) {
 	r.t.Helper()
 	testenv.Eventually(r.t, func() bool {
 		return strings.Contains(r.send(0, http.MethodGet, "/orders/"+id, ""), `"confirmed":true`)
-	}, 2*time.Minute, 20*time.Millisecond, "%s is confirmed", id)
+	}, 2*time.Minute, 20*time.Millisecond, id, " is confirmed")
 }
 
 // mailsOf returns how often a handler has begun with an order.
@@ -155,7 +155,7 @@ func (r *replicas) mailsOf(id string) int {
 
 func (r *replicas) awaitMails(id string, count int) {
 	r.t.Helper()
-	testenv.Eventually(r.t, func() bool { return r.mailsOf(id) >= count }, 2*time.Minute, 10*time.Millisecond, "mails of %s", id)
+	testenv.Eventually(r.t, func() bool { return r.mailsOf(id) >= count }, 2*time.Minute, 10*time.Millisecond, "mails of ", id)
 }
 
 func TestRestartsRepeatNoJob(t *testing.T) {

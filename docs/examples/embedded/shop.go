@@ -53,7 +53,7 @@ func (s shop) serve(ctx context.Context, n *node.Node, l net.Listener) error {
 func (s shop) confirmOrders(ctx context.Context, events *client.Client) error {
 	settings := oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 10 * time.Second, MaxAttempts: 10}
 	team, err := events.Consumer(ctx, "mail", settings)
-	// Without a majority, the call gives up after a minute. The other replicas may take longer to start.
+	// Without a majority, the call times out after a minute. The other replicas may take longer to start.
 	for client.Retryable(err) && ctx.Err() == nil {
 		s.log.WarnContext(ctx, "waiting for the other replicas", "error", err)
 		team, err = events.Consumer(ctx, "mail", settings)

@@ -2,9 +2,12 @@ package nemesis
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -169,7 +172,7 @@ func (s *secrets) checkReads(ctx context.Context, id uint64) {
 	}
 }
 
-// follow keeps a live stream open at a node, and starts over now and then. An event that arrives after
+// follow keeps a live stream or long polls open at a node, and starts over now and then. An event that arrives after
 // the response to its erasure may have been on its way. So it's only a fault if the stream began
 // after that response, or if the node didn't have the event by then.
 func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand) {
@@ -179,7 +182,7 @@ func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand
 		}
 		gone, run := s.gone.Load(), n.Runs()
 		stream, cancel := context.WithTimeout(ctx, rig.Between(random, time.Second, 20*time.Second))
-		for r, err := range n.Client().Follow(stream, allSecrets) {
+		for r, err := range oneOf(random, n.Client().Follow(stream, allSecrets), s.poll(stream, n, gone)) {
 			if err != nil {
 				break
 			}
@@ -191,6 +194,39 @@ func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand
 		}
 		cancel()
 	}
+}
+
+// poll yields the secrets after a position, with one long poll after another. Only their positions are set.
+func (s *secrets) poll(ctx context.Context, n *cluster.Node, after uint64) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		for sleep.For(ctx, 10*time.Millisecond) {
+			page, err := s.awaitPage(ctx, fmt.Sprintf("%s/events?topic=%s&wait=5&after=%d", n.URL(), rig.SecretTopic, after))
+			if err != nil {
+				yield(oncelog.Record{}, err)
+				return
+			}
+			for _, e := range page {
+				if !yield(oncelog.Record{ID: e.ID}, nil) {
+					return
+				}
+				after = e.ID
+			}
+		}
+	}
+}
+
+func (s *secrets) awaitPage(ctx context.Context, url string) (page []struct{ ID uint64 }, _ error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := s.lines.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	err = json.NewDecoder(response.Body).Decode(&page) // A problem isn't an array, so it fails too.
+	return page, err
 }
 
 // checkFiles searches the files of the running nodes if no node is pending, and reports whether it

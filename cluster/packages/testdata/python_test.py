@@ -18,6 +18,7 @@ from decimal import Decimal
 from types import MappingProxyType
 from unittest import mock
 
+import httpx
 import oncelog
 
 log = oncelog.Client(timeout=60)
@@ -344,6 +345,22 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await requests_of(plain(), check(), plain()), [([name, b"usage", name], True)])
         self.assertEqual(await requests_of(plain(), plain()), [([name, name], False)])
         self.assertIn(([b"usage"], True), await requests_of(plain(40_000), plain(40_000), check()))
+
+    async def test_the_events_of_a_gather_stay_together_while_they_wait_for_the_rate(self):
+        problem = {"status": 429, "code": "rate_limited", "detail": "wait", "errors": [{"pointer": ""}]}
+        rejections = [httpx.Response(429, json=problem) for _ in range(2)]  # as from a node while any hold is open
+        passed, send = set(), httpx.AsyncHTTPTransport.handle_async_request
+
+        async def limit(transport, request):
+            if rejections:
+                return rejections.pop()
+            passed.add(tuple(re.findall(rb'"topic": ?"(\w+)"', request.content)))
+            return await send(transport, request)
+
+        with mock.patch.object(httpx.AsyncHTTPTransport, "handle_async_request", limit):
+            await asyncio.gather(self.log.publish(self.name, {}), self.log.publish(
+                "usage", {"customer": self.name, "tokens": 1}, timestamp=MARCH, limits={"tokens": 100}))
+        self.assertEqual(passed, {(self.name.encode(), b"usage")})
 
     async def test_a_cancelled_worker_gives_its_event_back(self):
         await self.log.publish(self.name, {})

@@ -79,6 +79,25 @@ test("the events of one tick keep their order while they fit into a small reques
   assert.deepEqual(await sent(...busy, grant(), usage(40_000)), ["grant,usage urgent", "usage urgent"]);
 });
 
+test("the events of one tick stay together while they wait for the token's rate", async (t) => {
+  const stored = new Set(); // A slow attempt may be sent twice.
+  let rejections = 0;
+  const server = createServer(async (request, response) => {
+    const sent = [await json(request)].flat();
+    if (++rejections <= 2) { // as a node does while any hold is open
+      const problem = { status: 429, code: "rate_limited", detail: "wait", errors: [{ pointer: "", detail: "wait" }] };
+      return response.writeHead(429, { "Content-Type": "application/problem+json" }).end(JSON.stringify(problem));
+    }
+    stored.add(`${sent.map(({ topic }) => topic)}`);
+    response.end(JSON.stringify({ status: "stored", results: sent.map(() => ({ status: "stored" })) }));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const client = new Client({ targets: `127.0.0.1:${server.address().port}`, timeout: 60 });
+  t.after(() => client.close());
+  await Promise.all([client.publish("grant", {}), client.publish("usage", {}, { limits: { wallet: 0 } })]);
+  assert.deepEqual([...stored], ["grant,usage"]);
+});
+
 test("a key that was refused earlier says so in a batch too", async () => {
   const [customer, eventId] = [randomUUID(), randomUUID()];
   const charge = (tokens) => log.publish("usage", { customer, tokens: 5 }, { eventId, timestamp, limits: { tokens } });

@@ -153,7 +153,7 @@ class _Queue:
                 if batch.calls:
                     self._running.add(batch)
             if batch.calls:
-                work = self._deliver(list(batch.calls), batch.outcomes)
+                work = self._deliver(batch)
                 has_new = new is not None and new[0] in batch.calls
                 self._nodes.runtime.start(work, lambda: self._finish(batch), here=has_new)
         except BaseException:
@@ -197,20 +197,31 @@ class _Queue:
                     future.set_result(batch.outcomes.get(call, _ALONE))
         self._start(ended=batch)
 
-    async def _deliver(self, calls: list[Call], outcomes: dict[Call, object]) -> None:
+    async def _deliver(self, batch: _Batch) -> None:
         """Fill in the outcomes. A call that a batch was rejected for is sent alone, to get exactly its own error."""
-        while calls := [call for call in calls if call.wanted and call not in outcomes]:
+        outcomes = batch.outcomes
+        while calls := [call for call in batch.calls if call.wanted and call not in outcomes]:
             try:
                 outcomes.update(zip(calls, await self._send(calls)))
             except Exception as error:
                 if isinstance(error, Unavailable) or not isinstance(error, Error):
                     outcomes.update(dict.fromkeys(calls, error))
                     return
-                if len(calls) == 1 and not isinstance(error, Postponed):
+                # Threads have no order to keep, and a new request would block this one's thread.
+                if _waits_for_rate(calls, error) and isinstance(self._nodes.runtime, Tasks):
+                    self._set_aside(batch, _blamed(calls, error))
+                elif len(calls) == 1 and not isinstance(error, Postponed):
                     outcomes[calls[0]] = error
                 else:
                     outcomes.update(dict.fromkeys(_blamed(calls, error), _ALONE))
             self._responded = monotonic()
+
+    def _set_aside(self, batch: _Batch, postponed: list[Call]) -> None:
+        """Let some calls of a batch wait in one request, so that they keep their order and delay no settlement."""
+        for call in postponed:
+            del batch.calls[call]
+        most_urgent = max(postponed, key=lambda call: call.urgent)
+        _queue_of(self._nodes, most_urgent, joins=False).add(postponed)
 
     async def _send(self, calls: list[Call]) -> list[object]:
         first = calls[0]
@@ -229,6 +240,10 @@ class _Queue:
             return [_outcome(call, results[index]) for index, call in enumerate(calls)]
 
         return await request.run(read, max(call.deadline for call in calls), lambda: any(call.wanted for call in calls))
+
+
+def _waits_for_rate(calls: list[Call], error: Error) -> bool:
+    return isinstance(error, Postponed) and error.problem.get("status") == 429 and calls[0].path == "/publish"
 
 
 def _blamed(calls: list[Call], error: Error) -> list[Call]:

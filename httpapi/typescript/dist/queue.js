@@ -196,7 +196,9 @@ class Queue {
                 const error = thrown instanceof OncelogError ? thrown : new OncelogError(String(thrown));
                 if (error instanceof Unavailable)
                     return calls.forEach((call) => call.finish(error));
-                if (calls.length === 1 && !(error instanceof Postponed))
+                if (waitsForRate(calls, error))
+                    calls = this.#setAside(calls, blamed(calls, error));
+                else if (calls.length === 1 && !(error instanceof Postponed))
                     calls[0].finish(error);
                 else
                     for (const call of blamed(calls, error))
@@ -204,6 +206,12 @@ class Queue {
             }
             this.#responded = performance.now();
         }
+    }
+    /** Lets some calls wait in one request, so that they keep their order and delay no settlement. Returns the others. */
+    #setAside(calls, postponed) {
+        const mostUrgent = postponed.find((call) => call.request.urgent) ?? postponed[0];
+        queueOf(this.cluster, mostUrgent.request, false).add(postponed);
+        return calls.filter((call) => !postponed.includes(call));
     }
     #send(calls) {
         const request = { ...calls[0].request, shared: this.joins, urgent: this.urgent };
@@ -226,6 +234,9 @@ class Queue {
         }
         return delivered;
     }
+}
+function waitsForRate(calls, error) {
+    return error instanceof Postponed && error.problem.status === 429 && calls[0].request.path === "/publish";
 }
 /** Returns the calls that a rejection names in pointers such as /3/payload, or else all. */
 function blamed(calls, { problem }) {

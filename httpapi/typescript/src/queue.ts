@@ -188,11 +188,19 @@ class Queue {
       } catch (thrown) {
         const error = thrown instanceof OncelogError ? thrown : new OncelogError(String(thrown));
         if (error instanceof Unavailable) return calls.forEach((call) => call.finish(error));
-        if (calls.length === 1 && !(error instanceof Postponed)) calls[0].finish(error);
+        if (waitsForRate(calls, error)) calls = this.#setAside(calls, blamed(calls, error));
+        else if (calls.length === 1 && !(error instanceof Postponed)) calls[0].finish(error);
         else for (const call of blamed(calls, error)) call.finish(ALONE);
       }
       this.#responded = performance.now();
     }
+  }
+
+  /** Lets some calls wait in one request, so that they keep their order and delay no settlement. Returns the others. */
+  #setAside(calls: Call[], postponed: Call[]): Call[] {
+    const mostUrgent = postponed.find((call) => call.request.urgent) ?? postponed[0];
+    queueOf(this.cluster, mostUrgent.request, false).add(postponed);
+    return calls.filter((call) => !postponed.includes(call));
   }
 
   #send(calls: Call[]): Promise<unknown[]> {
@@ -215,6 +223,10 @@ class Queue {
     }
     return delivered;
   }
+}
+
+function waitsForRate(calls: Call[], error: OncelogError): boolean {
+  return error instanceof Postponed && error.problem.status === 429 && calls[0].request.path === "/publish";
 }
 
 /** Returns the calls that a rejection names in pointers such as /3/payload, or else all. */

@@ -200,7 +200,9 @@ class Queue {
                 const error = thrown instanceof errors_js_1.OncelogError ? thrown : new errors_js_1.OncelogError(String(thrown));
                 if (error instanceof errors_js_1.Unavailable)
                     return calls.forEach((call) => call.finish(error));
-                if (calls.length === 1 && !(error instanceof exchange_js_1.Postponed))
+                if (waitsForRate(calls, error))
+                    calls = this.#setAside(calls, blamed(calls, error));
+                else if (calls.length === 1 && !(error instanceof exchange_js_1.Postponed))
                     calls[0].finish(error);
                 else
                     for (const call of blamed(calls, error))
@@ -208,6 +210,12 @@ class Queue {
             }
             this.#responded = performance.now();
         }
+    }
+    /** Lets some calls wait in one request, so that they keep their order and delay no settlement. Returns the others. */
+    #setAside(calls, postponed) {
+        const mostUrgent = postponed.find((call) => call.request.urgent) ?? postponed[0];
+        queueOf(this.cluster, mostUrgent.request, false).add(postponed);
+        return calls.filter((call) => !postponed.includes(call));
     }
     #send(calls) {
         const request = { ...calls[0].request, shared: this.joins, urgent: this.urgent };
@@ -230,6 +238,9 @@ class Queue {
         }
         return delivered;
     }
+}
+function waitsForRate(calls, error) {
+    return error instanceof exchange_js_1.Postponed && error.problem.status === 429 && calls[0].request.path === "/publish";
 }
 /** Returns the calls that a rejection names in pointers such as /3/payload, or else all. */
 function blamed(calls, { problem }) {

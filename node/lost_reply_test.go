@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -64,14 +66,39 @@ func TestALiveSenderGetsItsResultsUntilTheLoss(t *testing.T) {
 		response, err := httpClientOf(n).Do(r)
 		require.NoError(t, err)
 		defer func() { _ = response.Body.Close() }()
+		defer func() { _ = lines.Close() }()
 
+		sent := time.Now()
 		_, err = fmt.Fprintln(lines, dollarIn("order", "1"))
 		require.NoError(t, err)
-		require.NoError(t, lines.Close())
 		results, err := io.ReadAll(response.Body)
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+		require.Less(t, time.Since(sent), 10*time.Second, "the sender has waited for the idle timeout")
 		require.Contains(t, string(results), `"grant"`)
 		require.NotContains(t, string(results), `"order"`)
+	})
+}
+
+func TestALiveSenderLosesItsFirstResultWithoutEndingItsBody(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n := startLosingNode(t)
+		for agent, want := range map[string]string{"curl/8": "^$", "Java/17.0.9": "^HTTP/1.1 $", "oncelog-python/1": "^HTTP/1.1 424"} {
+			require.Regexp(t, "^204", postTo(t, n, "/test/lose-next-reply", "{}", nil))
+			host := strings.TrimPrefix(n.url(), "http://")
+			conn, err := httpClientOf(n).Transport.(*http.Transport).DialContext(t.Context(), "tcp", host)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = conn.Close() })
+			require.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Second)))
+			line := dollarIn("order", agent) + "\n"
+			_, err = fmt.Fprintf(conn, "POST /publish/batch HTTP/1.1\r\nHost: %s\r\nUser-Agent: %s\r\nConnection: close\r\n"+
+				"Content-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n", host, agent, len(line), line)
+			require.NoError(t, err)
+			reply, err := io.ReadAll(conn)
+			require.NoError(t, err, agent)
+			require.Regexp(t, want, string(reply))
+			require.Regexp(t, "^200.*duplicate", postTo(t, n, "/publish", line, nil))
+		}
 	})
 }
 

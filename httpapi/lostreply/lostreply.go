@@ -83,7 +83,7 @@ func (l *Losses) Serve(w http.ResponseWriter, r *http.Request, api http.Handler,
 		ResponseWriter: w, status: http.StatusOK, isLive: r.ContentLength < 0,
 		takeLoss: func() bool { return l.take(published.matching(candidates), rules) },
 	}
-	api.ServeHTTP(reply, r.WithContext(context.WithValue(r.Context(), publishedKey{}, published)))
+	reply.serve(api, r.WithContext(context.WithValue(r.Context(), publishedKey{}, published)))
 	if reply.isLost() {
 		reply.breakOff(r, rules)
 		return

@@ -2,6 +2,7 @@ package lostreply
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -22,6 +23,22 @@ type replyWriter struct {
 	hasBegun, hasTakenLoss bool
 }
 
+var errLost = errors.New("the test has asked to lose this reply")
+
+// serve lets api write the reply. A handler aborts after errLost, but only breakOff knows how to end that request.
+func (w *replyWriter) serve(api http.Handler, r *http.Request) {
+	defer func() {
+		if !w.hasTakenLoss {
+			return
+		}
+		reason := recover()
+		if err, _ := reason.(error); reason != nil && !errors.Is(err, http.ErrAbortHandler) {
+			panic(reason)
+		}
+	}()
+	api.ServeHTTP(w, r)
+}
+
 func (w *replyWriter) isLost() bool {
 	if !w.hasTakenLoss && w.status < http.StatusBadRequest {
 		w.hasTakenLoss = w.takeLoss()
@@ -40,8 +57,11 @@ func (w *replyWriter) WriteHeader(status int) {
 func (w *replyWriter) Write(p []byte) (int, error) { return w.held.Write(p) }
 
 func (w *replyWriter) FlushError() error {
-	if !w.isLive || w.isLost() {
+	if !w.isLive {
 		return nil
+	}
+	if w.isLost() {
+		return errLost // Otherwise, the handler would wait for more lines, while their sender waits for this result.
 	}
 	if err := w.sendHeld(); err != nil {
 		return err
@@ -78,7 +98,7 @@ func (w *replyWriter) breakOff(r *http.Request, rules Rules) {
 func reportLoss(w http.ResponseWriter) {
 	p := wire.Problem{
 		Status: http.StatusFailedDependency, Code: wire.CodeOutcomeUnknown, Outcome: wire.OutcomeUnknown,
-		Detail: "the test has asked to lose this reply",
+		Detail: errLost.Error(),
 	}
 	clear(w.Header())
 	w.Header().Set("Content-Type", "application/problem+json")

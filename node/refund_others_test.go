@@ -49,8 +49,10 @@ func TestARefundNamesTheBalancesThatKeepTheCharge(t *testing.T) {
 	})
 }
 
-func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
-	t.Parallel()
+// withBillingToken runs a test on a node with some meters. Its refund uses a token that only has the topics usage, refund and
+// grant, and returns the receipt and the error as text.
+func withBillingToken(t *testing.T, meters []oncelog.Meter, test func(c till, refund func(id string) string)) {
+	t.Helper()
 	inBubble(t, func(t *testing.T) {
 		config := testNode(t, "alone")
 		config.Security.SecretFile = filepath.Join(t.TempDir(), "secret")
@@ -60,11 +62,7 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		root, err := c.n.Client()
 		require.NoError(t, err)
 		defer root.Close()
-		for _, m := range []oncelog.Meter{
-			{Name: "wallet", Topics: []string{"usage", "refund"}, Sum: "usd", Grants: "grant"},
-			{Name: "traffic", Topics: []string{"*"}, Sum: "bytes"},
-			{Name: "hidden", Topics: []string{"usage"}, Sum: "minutes", Grants: "secret"},
-		} {
+		for _, m := range meters {
 			_, err := root.CreateMeter(t.Context(), m)
 			require.NoError(t, err)
 			awaitMeter(t, c.n, m.Name)
@@ -76,12 +74,23 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		billing, err := c.n.Client(client.WithToken(token.Text))
 		require.NoError(t, err)
 		defer billing.Close()
-		refund := func(id string) string {
+		test(c, func(id string) string {
 			receipt, err := billing.Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: id}})
 			text := fmt.Sprint(receipt, err)
 			require.NotContains(t, text, "hidden")
 			return text
-		}
+		})
+	})
+}
+
+func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
+	t.Parallel()
+	withBillingToken(t, []oncelog.Meter{
+		{Name: "wallet", Topics: []string{"usage", "refund"}, Sum: "usd", Grants: "grant"},
+		{Name: "traffic", Topics: []string{"*"}, Sum: "bytes"},
+		{Name: "hidden", Topics: []string{"usage"}, Sum: "minutes", Grants: "secret"},
+	}, func(c till, refund func(string) string) {
+		t := c.t
 		c.store("usage", "r1", `{"usd":10,"minutes":5}`)
 		c.store("usage", "r2", tenDollars)
 		c.store("usage", "download", `{"usd":1,"bytes":5}`)
@@ -90,10 +99,41 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		require.Contains(t, refund("r1"), "stored map[wallet:10]")
 		require.Contains(t, refund("download"), "may not make this refund")
 		require.Contains(t, refund("call"), "charged nothing")
-		_, err = root.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1, 2}})
+		_, err := c.n.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1, 2}}, "test")
 		require.NoError(t, err)
 		require.Contains(t, refund("r1"), "duplicate")
 		require.Contains(t, refund("r2"), "is gone")
+	})
+}
+
+func TestARefundKeepsARowForgottenInAMeterThatItsTokenMayNotRead(t *testing.T) {
+	t.Parallel()
+	withBillingToken(t, []oncelog.Meter{
+		{Name: "wallet", Topics: []string{"usage", "refund"}, Sum: "usd", By: []string{"customer"}, Grants: "grant"},
+		{Name: "hidden", Topics: []string{"*"}, Sum: "bytes", By: []string{"customer"}},
+	}, func(c till, refund func(string) string) {
+		t := c.t
+		c.store("usage", "r1", `{"customer":"acme","usd":10}`)
+		c.store("usage", "download", `{"customer":"acme","usd":1,"bytes":5}`)
+		c.store("usage", "other", `{"customer":"bolt","usd":10}`)
+		_, err := c.n.ForgetRows(t.Context(), "hidden", []string{"customer=acme"})
+		require.NoError(t, err)
+
+		require.Contains(t, refund("other"), "stored map[wallet:10]")
+		require.Contains(t, refund("r1"), "may not make this refund")
+		_, err = c.n.Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "download"}})
+		require.ErrorContains(t, err, "has forgotten this charge")
+	})
+}
+
+func TestACanceledChargeThatIsGoneIsKnownWithoutAReadableMeter(t *testing.T) {
+	t.Parallel()
+	withBillingToken(t, []oncelog.Meter{{Name: "hidden", Topics: []string{"*"}, Sum: "usd"}}, func(c till, refund func(string) string) {
+		c.store("usage", "r1", `{"usd":10}`)
+		c.store("usage", "r1/cancel", `{"usd":-10}`)
+		_, err := c.n.Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "test")
+		require.NoError(c.t, err)
+		require.Contains(c.t, refund("r1"), "duplicate")
 	})
 }
 

@@ -19,7 +19,8 @@ type Refunding struct {
 	oncelog.Refund
 	Store *store.Store
 	// MayRead returns an error if the caller may not read a meter. No result names such a meter, or depends on its rows or
-	// on the keys in its other topics. A meter that loses nothing needn't be readable.
+	// on the keys in its other topics. A meter that loses nothing needn't be readable, unless the refund would bring
+	// back a row that it has forgotten.
 	MayRead func(*oncelog.Meter) error
 	// Original is nil if the event was removed or erased, and WhyGone is then the error for that.
 	Original *oncelog.Record
@@ -100,11 +101,12 @@ func (r *Refunding) counted(meters []*meter.State, event *oncelog.Record) (effec
 		}
 		m := e.meter
 		err := r.checkRows(m)
-		if err != nil && e.isZero() {
-			continue // The meter loses nothing, whatever its rows contain.
-		}
-		if err != nil {
+		if err != nil && !e.isZero() {
 			return nil, err
+		}
+		// The meter loses nothing. But even if the caller may not read it, a plain meter's forgotten row must not come back.
+		if err != nil && (m.IsBalance() || !m.IsReady()) {
+			continue
 		}
 		isCounted, err := r.Store.RowCovers(m.Meter, e.group, e.window, event.ID)
 		if err != nil {
@@ -187,6 +189,7 @@ func (r *Refunding) affectedTopics() ([]string, error) {
 		err := r.MayRead(&m.Meter.Meter)
 		// Without the original, nothing is stored. But the caller is told to grant credit, so no balance may have a refund.
 		if err != nil && r.Original == nil && !m.IsBalance() {
+			patterns = append(patterns, r.Topic) // The caller may read this one, and it may have a key such as r1/cancel.
 			continue
 		}
 		if err != nil {

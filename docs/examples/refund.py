@@ -66,7 +66,9 @@ def select(since: str, until: str, conditions: tuple[str, ...]) -> list[oncelog.
         # It also selects every charge in a topic without that field.
         if FIELD.sub("", condition, count=1).lstrip().startswith("!="):
             for topic in sorted({event["topic"] for event in selected} - {"refund"}):
-                if not any(log.events(topics=topic, where=field, order="-id", limit=1)):
+                if any(log.events(topics=topic, where=field, order="-id", limit=1)):
+                    continue
+                if any(is_refundable(event) for event in selected if event["topic"] == topic):
                     stop(f"no event in the topic {topic} has the field {field}: add the condition {field}")
     for warning in warnings:
         if warning.get("parameter") == "where" and warning["code"] in ("doubtful", "unknown_topic"):
@@ -74,6 +76,15 @@ def select(since: str, until: str, conditions: tuple[str, ...]) -> list[oncelog.
         if warning["code"] in ("removed", "empty_range", "doubtful"):  # The selection may lack some charges.
             print("warning:", warning["detail"], file=sys.stderr)
     return selected
+
+
+def is_refundable(event: oncelog.Event) -> bool:
+    """Report whether the balance has charged for an event that can still be refunded."""
+    try:
+        receipt = log.refund(event["topic"], event["event_id"], dry_run=True)
+    except oncelog.Invalid:
+        return False
+    return receipt.status == "refundable" and METER in receipt.amounts
 
 
 def stop(reason: str) -> None:

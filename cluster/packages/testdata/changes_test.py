@@ -233,6 +233,9 @@ class AWallet(unittest.TestCase):
                                   ("'ok!=True'", "lowercase"), ("'status!=2xx'", "status!=2xx")):
             with self.subTest(arguments):
                 self.assertRegex(shell(script + arguments, status=1), f"nothing was refunded.*{reason}")
+        self.use("acme/trial", "2026-11-08", topic="batch", usd=0)
+        with self.subTest("a topic without the field, and without charges"):
+            self.assertEqual(shell(script + "'status!=200'"), "refunds: 1, total: 2\n")
         self.use("acme/nightly", "2026-11-08", topic="batch", usd=4)
         with self.subTest("a topic without the field"):
             self.assertIn("no event in the topic batch", shell(script + "'status!=200'", status=1))

@@ -65,9 +65,15 @@ func (s *Server) follow(
 	return l.putOffIfTemporary(r, err)
 }
 
+// wantsLiveStream reports whether GET /events responds to a request with a live stream.
+func wantsLiveStream(r *http.Request) bool {
+	media, _ := accept(r.Header, mediaJSON, mediaLines, mediaCloudEvents, mediaStream)
+	return media == mediaStream
+}
+
 // putOffIfLive takes an error of GET /events from before the handler has chosen the form of its response.
 func (s *Server) putOffIfLive(w http.ResponseWriter, r *http.Request, err error) error {
-	if media, _ := accept(r.Header, mediaJSON, mediaLines, mediaCloudEvents, mediaStream); media != mediaStream {
+	if !wantsLiveStream(r) {
 		return err
 	}
 	w.Header()["Vary"] = varyAccept

@@ -258,7 +258,10 @@ func TestALiveStreamOfNewEventsWithoutAQuorum(t *testing.T) {
 		require.Contains(t, f.next(), "id: 2\n")
 
 		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?after=last", "").Code)
-		require.Equal(t, http.StatusOK, call(t, log, "GET", "/events?after=last&consistency=stale", "").Code)
+		// At its own position, a node that lags would return events from before the call.
+		for _, read := range []string{"", "&wait=1"} {
+			require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?after=last&consistency=stale"+read, "").Code)
+		}
 	})
 }
 

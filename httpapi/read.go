@@ -125,6 +125,10 @@ func (s *Server) startAtNewest(r *http.Request, p params) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	// Only a live stream must start without a majority. A node that lags then sends events from before the call.
+	if !wantsLiveStream(r) {
+		c = oncelog.Linearizable
+	}
 	return true, s.withTimeout(r, func(ctx context.Context) error {
 		newest, err := s.position(ctx, c)
 		p.values.Set("after", strconv.FormatUint(newest, 10))

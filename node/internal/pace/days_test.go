@@ -38,6 +38,8 @@ type timedDisk struct {
 	// next is when the write in progress ends, or else when the next one begins.
 	now, next, requested time.Duration
 	isWriting            bool
+	// isOld means that the node reports what version 0.11.0 does.
+	isOld bool
 }
 
 func newDisks(o outliers, perSecond int) []*timedDisk {
@@ -75,6 +77,14 @@ func (d *timedDisk) runRound() {
 	d.now = end
 }
 
+func (d *timedDisk) tally() Tally {
+	tally := d.timer.Tally()
+	if d.isOld {
+		return Tally{Writes: tally.Writes, Long: tally.Long, HadStreak: tally.HadStreak}
+	}
+	return tally
+}
+
 // site judges three voters with steady links, as their leader would.
 type site struct {
 	judge
@@ -108,7 +118,7 @@ func (s *site) look(all []*timedDisk) {
 	r := round{Scale: scale, voters: s.voters, reports: make(map[uuid.UUID]Report)}
 	for i, d := range all {
 		disk := d.timer.Read()
-		r.reports[s.voters[i]] = Report{Disk: disk.Mean, DiskAge: disk.Age, Tally: d.timer.Tally(), Links: s.links[i], MayLead: true}
+		r.reports[s.voters[i]] = Report{Disk: disk.Mean, DiskAge: disk.Age, Tally: d.tally(), Links: s.links[i], MayLead: true}
 	}
 	now := all[0].timer.now()
 	d := s.step(observation{at: now, round: r, leads: true})
@@ -156,7 +166,9 @@ func TestWhichDisksAreSlow(t *testing.T) {
 		common, fault outliers
 		freezes       freezes
 		writesMore    bool
-		perSecond     int
+		// othersAreOld means that the followers run version 0.11.0.
+		othersAreOld bool
+		perSecond    int
 		// rounds is how soon the leader must hand over.
 		rounds int
 	}{
@@ -174,7 +186,9 @@ func TestWhichDisksAreSlow(t *testing.T) {
 		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 200, rounds: 12},
 		{common: noise, freezes: freezes{time.Second, 3 * time.Second}, perSecond: 1000, rounds: 12},
 		{common: noise, freezes: freezes{400 * ms, 1200 * ms}, perSecond: 200, rounds: 15},
+		{fault: outliers{1, 50 * ms}, othersAreOld: true, perSecond: 200, rounds: 3},
 		// These aren't faults.
+		{common: outliers{0.001, time.Second}, othersAreOld: true, perSecond: 200, rounds: never},
 		{common: outliers{0.01, 100 * ms}, writesMore: true, perSecond: 10, rounds: never},
 		{common: outliers{0.002, time.Second}, writesMore: true, perSecond: 10, rounds: never},
 		{common: noise, freezes: freezes{time.Second, 30 * time.Second}, perSecond: 200, rounds: never},
@@ -183,6 +197,7 @@ func TestWhichDisksAreSlow(t *testing.T) {
 		if test.writesMore {
 			all[0].every /= 10
 		}
+		all[1].isOld, all[2].isOld = test.othersAreOld, test.othersAreOld
 		before := keptRounds
 		if test.common.share > 0 {
 			before = fadingRounds // a tally that is full of outliers must not hide the fault

@@ -35,9 +35,10 @@ type Tally struct {
 	Writes float64 `json:"writes"`
 	Long   float64 `json:"long"`
 	// Blocked is for how many rounds the writes have blocked the disk. It fades like them, and BlockedLately sooner.
-	// Versions up to 0.11.0 report neither.
+	// Versions up to 0.11.0 report neither, so KnowsBlocked distinguishes them from a disk that has never blocked.
 	Blocked       float32 `json:"blocked,omitempty"`
 	BlockedLately float32 `json:"lately,omitempty"`
+	KnowsBlocked  bool    `json:"knows,omitempty"`
 	// HadStreak means that a streak has lasted into the last keptRounds.
 	HadStreak bool `json:"streak,omitempty"`
 }
@@ -52,6 +53,7 @@ func (t *Tally) fade(rounds float64) {
 
 // add counts a write.
 func (t *Tally) add(took time.Duration, scale Scale) {
+	t.KnowsBlocked = true
 	t.Writes++
 	if took > scale.Floor {
 		t.Long++
@@ -65,6 +67,9 @@ func (t *Tally) add(took time.Duration, scale Scale) {
 
 // blocksLonger reports whether this disk has lately been blocked for longer than another one in a much longer time.
 func (t *Tally) blocksLonger(other Tally) bool {
+	if !other.KnowsBlocked {
+		return false
+	}
 	// A disk with more writes has had more chances to block.
 	share := min(1, other.Writes/t.Writes)
 	return share*float64(t.BlockedLately) > chanceRounds+float64(other.Blocked)

@@ -238,7 +238,7 @@ func TestAReportFitsIntoASmallPacket(t *testing.T) {
 	const long, maxVoters = 99 * time.Second, 7
 	r := Report{
 		Disk: long, DiskAge: 1 << 62, Stall: long, Rest: restTime, Links: make(map[uuid.UUID]Link),
-		Tally: Tally{Writes: 1e6 / 3, Long: 1e-5 / 3, Blocked: 1e-5 / 3, BlockedLately: 1e-5 / 3, HadStreak: true},
+		Tally: Tally{Writes: 1e6 / 3, Long: 1e-5 / 3, Blocked: 1e-5 / 3, BlockedLately: 1e-5 / 3, KnowsBlocked: true, HadStreak: true},
 		Wait:  &oncelog.HandoverWait{Reason: oncelog.WaitNoSuccessor, SecondsLeft: 600},
 	}
 	for range maxVoters - 1 {

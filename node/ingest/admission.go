@@ -16,6 +16,9 @@ const (
 	// pacedWaitShare replaces it for large requests while checks arrive. These can cost a third of the throughput
 	// immediately, and the estimate needs a few seconds to follow.
 	pacedWaitShare = 2 * waitShare
+	// burstWaitShare replaces both for a burst, unless the state machine is slow. A busy machine should rather store a
+	// burst late than reject it.
+	burstWaitShare = 2
 	// checkMemory is how long a check counts for that. It exceeds pacedTime, because other nodes get checks too.
 	checkMemory = 10 * time.Second
 	// claimTime is how long a claim lasts if its request doesn't return.
@@ -89,13 +92,38 @@ func (p *Proposer) queueInTheWay(q *queue, size int64, now, deadline time.Time) 
 	switch {
 	// The first condition bounds memory. The second bounds the wait: on a slow disk, a request that fits
 	// could still time out in the queue, and its retry would add to the load.
-	case !p.fits(q, size, now), q.takesLongerThan(p.permittedWait(q, now, deadline), p.rateFor(q, now)):
+	case !p.fits(q, size, now), p.waitsTooLong(q, now, deadline):
 		return q
-	// The request would time out before the promises that it must wait for are kept.
-	case len(q.promises) > 0 && p.large.pending > p.rateFor(&p.large, now).lightBytes() && p.promisedBy.After(deadline):
+	case len(q.promises) > 0 && p.promisesTakeTooLong(deadline.Sub(now), p.rateFor(&p.large, now)):
 		return &p.large
 	}
 	return nil
+}
+
+// waitsTooLong reports whether a new request would probably wait in a queue for too long. The caller must hold mu.
+func (p *Proposer) waitsTooLong(q *queue, now, deadline time.Time) bool {
+	r := p.rateFor(q, now)
+	return q.pending > r.lightBytes() && q.admission.timeFor(q.pending, r) > p.permittedFor(q, q.pending, r, now, deadline)
+}
+
+// permittedFor is like permittedWait, but allows a burst more time. The caller must hold mu.
+func (p *Proposer) permittedFor(q *queue, work int64, r rate, now, deadline time.Time) time.Duration {
+	// A load that has had rejections is more than a burst.
+	if work <= lightLoadBytes && r >= slowRate && now.Sub(q.admission.rejectedAt) > maxRetryAfter {
+		return deadline.Sub(now) / burstWaitShare
+	}
+	return p.permittedWait(q, now, deadline)
+}
+
+// promisesTakeTooLong reports whether a small request would run out of time before the promises that it must wait for
+// are kept. The caller must hold mu.
+func (p *Proposer) promisesTakeTooLong(left time.Duration, r rate) bool {
+	// On a slow state machine, Admit would reject it after that time anyway.
+	if r < slowRate {
+		left /= trialShare
+	}
+	ahead := min(p.promisedUpTo-p.stored, p.large.pending)
+	return p.large.pending > r.lightBytes() && p.large.admission.timeFor(ahead, r) > left
 }
 
 // permittedWait returns how long a new request may have to wait in a queue. The caller must hold mu.
@@ -122,11 +150,17 @@ func (p *Proposer) prove(b *batch, size int64, now time.Time) {
 
 // rateFor returns the rate that limits what a queue accepts. It's never 0. The caller must hold mu.
 func (p *Proposer) rateFor(q *queue, now time.Time) rate {
-	// A batch alone can't show that the state machine is slow, because it may have waited for a disk or a link.
-	if q != &p.large || p.ApplyRate.recent(now) == 0 {
+	if q != &p.large || !p.isMeasured(now) {
 		return unlimited
 	}
 	return p.leastRate(now)
+}
+
+// isMeasured reports whether leastRate is certain enough to reject requests. The caller must hold mu.
+func (p *Proposer) isMeasured(now time.Time) bool {
+	// A batch alone can't show that the state machine is slow, because it may have waited for a disk or a link. Nor can
+	// this node's own rate, because the leader may be faster.
+	return p.ApplyRate.isConfirmed(now) && p.proven.recent(now) > 0
 }
 
 // lightBytes returns the size of a light load.
@@ -158,11 +192,6 @@ func (c claim) bytesAt(now time.Time) int64 {
 		return 0
 	}
 	return c.bytes
-}
-
-// takesLongerThan reports whether storing the pending pieces will probably take longer than a duration.
-func (q *queue) takesLongerThan(d time.Duration, r rate) bool {
-	return q.pending > r.lightBytes() && q.admission.timeFor(q.pending, r) > d
 }
 
 // admission rejects events that would probably wait too long. A limit in bytes isn't enough,

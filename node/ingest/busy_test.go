@@ -40,7 +40,12 @@ func (y *tally) percentile(p int) time.Duration {
 func (c *simCluster) publish(p *Proposer, s shape, y *tally, end time.Time) (pause time.Duration) {
 	begun := time.Now()
 	pieces, _ := c.newRequest(s, requestTimeout)
-	_, err := send(p, pieces)
+	var err error
+	if s.isAsync {
+		err = p.Promise(pieces)
+	} else {
+		_, err = send(p, pieces)
+	}
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	full, isFull := errors.AsType[*oncelog.QueueFullError](err)

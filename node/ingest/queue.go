@@ -93,6 +93,11 @@ func (q *queue) ready() int {
 	return q.indexOf(q.promises[0])
 }
 
+// isBehindPromise reports whether a piece has to wait for a promise.
+func (q *queue) isBehindPromise(piece *Piece) bool {
+	return len(q.promises) > 0 && q.promises[0] < piece.request
+}
+
 // indexOf returns the index that a request's piece has or would have.
 func (q *queue) indexOf(request uint64) int {
 	at, _ := slices.BinarySearchFunc(q.pieces, request, func(p *Piece, r uint64) int { return cmp.Compare(p.request, r) })

@@ -1,9 +1,7 @@
 package ingest
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +25,9 @@ const (
 	recentSamples = 4
 	// rateMemory is how long a rate lasts without a new sample. The next load may have other events, or meet a colder cache.
 	rateMemory = 10 * time.Second
+	// slowRate separates a slow state machine from one whose CPU is merely busy. At that rate, lightLoadBytes take about
+	// as long as the default timeout.
+	slowRate rate = 400 << 10
 )
 
 // rate is in bytes per second.
@@ -73,7 +74,13 @@ func (d datedRate) recent(now time.Time) rate {
 type ApplyRate struct {
 	// samples has the latest writes, the oldest first. Only Note uses it.
 	samples []sample
-	latest  atomic.Pointer[datedRate]
+	latest  atomic.Pointer[measurement]
+}
+
+type measurement struct {
+	datedRate
+	// isConfirmed means that it has several samples. A single one may have been a stall.
+	isConfirmed bool
 }
 
 type sample struct {
@@ -92,14 +99,34 @@ func (a *ApplyRate) Note(bytes int, took time.Duration) {
 	}
 	a.samples = append(a.samples, sample{int64(bytes), took})
 	a.samples = a.samples[max(0, len(a.samples)-recentSamples):]
-	// The longest write is left out, because one stall doesn't make a state machine slow.
-	sorted := slices.SortedFunc(slices.Values(a.samples), func(x, y sample) int { return cmp.Compare(x.took, y.took) })
+	a.latest.Store(&measurement{datedRate{rateWithoutStall(a.samples), now}, len(a.samples) > 1})
+}
+
+// rateWithoutStall leaves out the write that lowers the rate most, because one stall doesn't make a state machine slow.
+// That isn't always the longest write, because their sizes differ.
+func rateWithoutStall(samples []sample) rate {
 	var sum sample
-	for _, s := range sorted[:max(1, len(sorted)-1)] {
+	for _, s := range samples {
 		sum.bytes += s.bytes
 		sum.took += s.took
 	}
-	a.latest.Store(&datedRate{rateOf(sum.bytes, sum.took), now})
+	best := rateOf(sum.bytes, sum.took)
+	if len(samples) == 1 {
+		return best
+	}
+	for _, s := range samples {
+		best = max(best, rateOf(sum.bytes-s.bytes, sum.took-s.took))
+	}
+	return best
+}
+
+// isConfirmed reports whether the rate is known, and isn't from a single write.
+func (a *ApplyRate) isConfirmed(now time.Time) bool {
+	if a == nil {
+		return true
+	}
+	latest := a.latest.Load()
+	return latest != nil && latest.isConfirmed && latest.recent(now) > 0
 }
 
 // recent returns the rate, or 0 if it's unknown. If nothing measures it, it's unlimited.

@@ -24,6 +24,8 @@ import (
 type hardware struct {
 	// sync is how long a small write to the log takes. A large one takes twice as long.
 	sync time.Duration
+	// trip is the round trip to distant followers. Unlike syncs, several overlap.
+	trip time.Duration
 	// applyRate is how many bytes the state machine applies per second. writeRate, if set, limits the disk.
 	applyRate, writeRate int
 	// queueBytes is 64 MiB by default.
@@ -134,6 +136,7 @@ func (c *simCluster) elect() {
 			return nil, oncelog.ErrNotApplied
 		}
 		entry := &simEntry{term, data, make(chan []raftfsm.BatchResult, 1)}
+		time.Sleep(c.trip)
 		c.toDisk <- entry
 		results := <-entry.results
 		if term.hasEnded() {
@@ -142,6 +145,7 @@ func (c *simCluster) elect() {
 		return results, nil
 	})
 	term.sequencer.Busy = func() time.Duration { return time.Duration(c.busy.Load()) }
+	term.sequencer.Far = func() bool { return c.trip > 0 }
 	term.sequencer.ApplyRate = &c.rates[2]
 	c.leading.Go(term.sequencer.Run)
 	if before := c.term.Swap(term); before != nil {
@@ -254,7 +258,7 @@ func (c *simCluster) applyBatch(b raftfsm.Batch) []store.Outcome {
 // shape is a kind of request.
 type shape struct {
 	events, eventBytes int
-	hasLimit           bool
+	hasLimit, isAsync  bool
 }
 
 var (

@@ -20,6 +20,9 @@ const (
 	// If the followers are far away, an entry waits until it has 1/farShare as many commands as are in
 	// flight.
 	farShare = 8
+	// If the followers are far away, unmeasuredEntries can be in flight before the rate is known. Otherwise, each node's
+	// trial could wait for another's round trip.
+	unmeasuredEntries = 3
 )
 
 // track combines commands into entries in their order of arrival, and commits them.
@@ -173,6 +176,9 @@ func (t *track) ready() int {
 func (t *track) isLogTooLong(r rate) bool {
 	// Small entries never make the rate known, so with distant followers, they could stay limited to leastBytes.
 	if r == 0 && bytesOf(t.queue) < sampleBytes {
+		return false
+	}
+	if r == 0 && t.inFlight < unmeasuredEntries && t.owner.isFar() {
 		return false
 	}
 	return t.inFlightBytes >= r.bytesIn(lightTime, math.MaxInt32)

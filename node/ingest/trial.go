@@ -15,8 +15,8 @@ const (
 	trialInterval = 5 * time.Millisecond
 )
 
-// Admit is like Reserve, but at the start of a bulk load, a large request may first wait for about one commit. It keeps
-// its space and its place in the queue during that time.
+// Admit is like Reserve, but at the start of a bulk load, a large request may first wait for a commit or two. A small one
+// may wait for the promises ahead of it. A request keeps its space during that time, but later ones can overtake it.
 func (p *Proposer) Admit(ctx context.Context, pieces []*Piece) error {
 	waits, err := p.reserveDuringTrial(pieces)
 	if !waits {
@@ -41,26 +41,35 @@ func (p *Proposer) Admit(ctx context.Context, pieces []*Piece) error {
 func (p *Proposer) reserveDuringTrial(pieces []*Piece) (waits bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	waits = classOf(pieces) == classLarge && p.isInTrial(time.Now())
+	now, ahead := time.Now(), p.large.pending
+	isInTrial := p.isInTrial(now)
 	if err := p.reserve(pieces); err != nil {
 		return false, err
 	}
-	if waits {
-		p.undecided += sizeOf(pieces)
+	// Promises can't wait for a trial, so it's the small requests behind them that need its result.
+	if pieces[0].class != classLarge {
+		return p.small.isBehindPromise(pieces[0]) && (isInTrial || p.seemsSlow(now)), nil
 	}
-	return waits, nil
+	if isInTrial {
+		p.undecided += sizeOf(pieces)
+		pieces[0].turn = p.stored + ahead
+	}
+	return isInTrial, nil
 }
 
 // isInTrial reports whether further large requests must wait for a measurement. The caller must hold mu.
 func (p *Proposer) isInTrial(now time.Time) bool {
-	// The node's own rate isn't enough. Only a batch's result shows how much work the other nodes add.
-	isMeasured := p.ApplyRate.recent(now) > 0 && p.proven.recent(now) > 0
 	// Batches that are being retried may never have a result.
 	isStuck := p.large.batches > 0 && p.large.carried == 0
-	if isMeasured || isStuck {
+	if p.isMeasured(now) || isStuck {
 		return false
 	}
 	return p.large.pending-p.undecided > p.leastRate(now).bytesIn(lightTime, p.large.limit)
+}
+
+// seemsSlow reports whether the state machine is slow, even if only one write says so. The caller must hold mu.
+func (p *Proposer) seemsSlow(now time.Time) bool {
+	return p.ApplyRate.recent(now) > 0 && p.leastRate(now) < slowRate
 }
 
 // decideAfterTrial accepts or rejects a request that waits for a trial, once that has ended or the request's wait is over.
@@ -68,14 +77,23 @@ func (p *Proposer) decideAfterTrial(pieces []*Piece, isOver bool) (isDecided boo
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q, size, now := &p.large, sizeOf(pieces), time.Now()
+	if pieces[0].class != classLarge {
+		return p.decideBehindPromises(pieces, isOver, now)
+	}
 	if !isOver && p.isInTrial(now) {
 		return false, nil
 	}
-	ahead := q.pending - p.undecided
+	// Requests that have overtaken it don't count, because they were accepted with its size in mind.
+	ahead := min(q.pending-p.undecided, max(pieces[0].turn-p.stored, 0))
 	p.undecided -= size
 	// Its own first piece counts too, because the request has already spent some of its time.
 	work := ahead + sizeOf(pieces[:1])
-	r, permitted := p.rateFor(q, now), p.permittedWait(q, now, pieces[0].deadline)
+	r := p.rateFor(q, now)
+	// After so long a wait, even an unconfirmed rate is better than none.
+	if isOver && p.seemsSlow(now) {
+		r = p.leastRate(now)
+	}
+	permitted := p.permittedFor(q, work, r, now, pieces[0].deadline)
 	// If the state machine is fast, Reserve has already judged the request by the right limits.
 	if r.timeFor(work) <= lightTime || q.admission.timeFor(work, r) <= permitted {
 		return true, nil
@@ -83,4 +101,21 @@ func (p *Proposer) decideAfterTrial(pieces []*Piece, isOver bool) (isDecided boo
 	q.pending -= size
 	p.wake()
 	return true, q.admission.reject(now, work, size, permitted, r)
+}
+
+// decideBehindPromises is decideAfterTrial for a small request. On a slow state machine, it stays undecided until the
+// promises are kept, because no estimate shows how much of the other nodes' work is ahead of them. The caller must hold mu.
+func (p *Proposer) decideBehindPromises(pieces []*Piece, isOver bool, now time.Time) (isDecided bool, err error) {
+	size, deadline := sizeOf(pieces), pieces[0].deadline
+	switch {
+	case !p.small.isBehindPromise(pieces[0]):
+		return true, nil
+	case !p.seemsSlow(now):
+		return isOver || !p.isInTrial(now), nil
+	case !isOver && !p.promisesTakeTooLong(deadline.Sub(now), p.rateFor(&p.large, now)):
+		return false, nil
+	}
+	p.small.pending -= size
+	p.wake()
+	return true, p.large.admission.reject(now, p.large.pending, size, p.permittedWait(&p.small, now, deadline), p.leastRate(now))
 }

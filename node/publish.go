@@ -105,12 +105,13 @@ func (n *Node) storeEvents(
 		ingest.MarkUrgent(pieces)
 	}
 	receipts = ingest.NewReceipts(events)
+	begin := time.Now() // the publisher also waits during Admit
 	admit := func(pieces []*ingest.Piece) error { return n.proposer.Admit(ctx, pieces) }
 	if err := n.take(pieces, admit); err != nil {
 		n.metrics.Publish.Failed(len(events), err)
 		return nil, err
 	}
-	begin := n.publications.Begin()
+	n.publications.Begin()
 	defer func() { n.publications.End(begin, err == nil) }()
 	clear(events)
 	outcomes, err := n.proposer.Send(ctx, pieces)

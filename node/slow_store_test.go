@@ -57,10 +57,7 @@ func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
 		for i := range 16 {
 			clients.Go(func() {
 				for batch, pause := 0, time.Second; sleep.For(running, pause); batch++ {
-					events := make([]oncelog.Event, 1000)
-					for j := range events {
-						events[j] = someEvent(fmt.Sprintf("publisher-%02d-batch-%04d-event-%04d-of-a-backfill", i, batch, j))
-					}
+					events := backfill(i, batch)
 					_, err := nodes[i%3].publish(t.Context(), events)
 					pause = 0
 					switch full, isFull := errors.AsType[*oncelog.QueueFullError](err); {
@@ -89,5 +86,47 @@ func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
 		assert.Zero(t, timedOut.Load(), "batches that have timed out")
 		assert.Positive(t, rejected.Load(), "batches that were rejected")
 		assert.Greater(t, float64(stored.Load())/length.Seconds(), 600.0, "events per second")
+
+		time.Sleep(time.Minute) // the nodes forget their speed
+		requireMetricHasTheWaitForATrial(t, nodes[0].Node)
 	})
+}
+
+// requireMetricHasTheWaitForATrial publishes two batches at once, of which one has to wait for the other's result.
+func requireMetricHasTheWaitForATrial(t *testing.T, n *Node) {
+	t.Helper()
+	before := publishSeconds(t, n)
+	var clients sync.WaitGroup
+	var waits [2]time.Duration
+	for i := range waits {
+		clients.Go(func() {
+			begun := time.Now()
+			_, err := n.publish(t.Context(), backfill(99, i))
+			assert.NoError(t, err)
+			waits[i] = time.Since(begun)
+		})
+	}
+	clients.Wait()
+	require.InDelta(t, (waits[0] + waits[1]).Seconds(), publishSeconds(t, n)-before, 0.1)
+}
+
+// publishSeconds returns the total duration of a node's publications, according to its metrics.
+func publishSeconds(t *testing.T, n *Node) float64 {
+	t.Helper()
+	families, err := n.metrics.Gather()
+	require.NoError(t, err)
+	for _, f := range families {
+		if f.GetName() == "oncelog_publish_duration_seconds" {
+			return f.GetMetric()[0].GetHistogram().GetSampleSum()
+		}
+	}
+	return 0
+}
+
+func backfill(publisher, batch int) []oncelog.Event {
+	events := make([]oncelog.Event, 1000)
+	for i := range events {
+		events[i] = someEvent(fmt.Sprintf("publisher-%02d-batch-%04d-event-%04d-of-a-backfill", publisher, batch, i))
+	}
+	return events
 }

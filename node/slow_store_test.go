@@ -92,7 +92,7 @@ func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
 	})
 }
 
-// requireMetricHasTheWaitForATrial publishes two batches at once, of which one has to wait for the other's result.
+// requireMetricHasTheWaitForATrial publishes two concurrent batches, so one has to wait for the other's result.
 func requireMetricHasTheWaitForATrial(t *testing.T, n *Node) {
 	t.Helper()
 	before := publishSeconds(t, n)
@@ -102,8 +102,8 @@ func requireMetricHasTheWaitForATrial(t *testing.T, n *Node) {
 		clients.Go(func() {
 			begun := time.Now()
 			_, err := n.publish(t.Context(), backfill(99, i))
-			assert.NoError(t, err)
 			waits[i] = time.Since(begun)
+			assert.NoError(t, err)
 		})
 	}
 	clients.Wait()

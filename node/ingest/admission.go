@@ -16,8 +16,8 @@ const (
 	// pacedWaitShare replaces it for large requests while checks arrive. These can cost a third of the throughput
 	// immediately, and the estimate needs a few seconds to follow.
 	pacedWaitShare = 2 * waitShare
-	// burstWaitShare replaces both for a burst, unless the state machine is slow. A busy machine should rather store a
-	// burst late than reject it.
+	// burstWaitShare replaces both for a burst, unless the state machine is slow. On a busy machine, a late result is
+	// better than a rejection.
 	burstWaitShare = 2
 	// checkMemory is how long a check counts for that. It exceeds pacedTime, because other nodes get checks too.
 	checkMemory = 10 * time.Second

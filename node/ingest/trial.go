@@ -67,7 +67,7 @@ func (p *Proposer) isInTrial(now time.Time) bool {
 	return p.large.pending-p.undecided > p.leastRate(now).bytesIn(lightTime, p.large.limit)
 }
 
-// seemsSlow reports whether the state machine is slow, even if only one write says so. The caller must hold mu.
+// seemsSlow reports whether the state machine is slow, even if only one write has shown that. The caller must hold mu.
 func (p *Proposer) seemsSlow(now time.Time) bool {
 	return p.ApplyRate.recent(now) > 0 && p.leastRate(now) < slowRate
 }

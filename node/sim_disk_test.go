@@ -35,8 +35,8 @@ type simDisk struct {
 
 	// syncTime is the duration of a sync in nanoseconds, and syncing counts the syncs in progress.
 	syncTime, syncing atomic.Int64
-	// readTime is the duration of a read from a table.
-	readTime atomic.Int64
+	// readTime is the duration of a read from a table, and reading counts the reads in progress.
+	readTime, reading atomic.Int64
 	// freezes makes the disk stand still for the first second of every three.
 	freezes atomic.Bool
 	// hasOutliers makes one sync in fifty slow, even while the disk is healthy.
@@ -150,6 +150,8 @@ func (d *simDisk) sync() {
 }
 
 func (d *simDisk) read() {
+	d.reading.Add(1)
+	defer d.reading.Add(-1)
 	if each := time.Duration(d.readTime.Load()); each > 0 {
 		d.reached.add(slowRead)
 		time.Sleep(each)

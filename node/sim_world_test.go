@@ -227,6 +227,10 @@ func (w *world) freeze(m *machine) remains {
 // discard stops a node that has lost power, and undoes its later changes to real files.
 func (w *world) discard(m *machine, r remains) error {
 	r.disk.repair()
+	// A slow read holds a mutex that closing the store needs, which would stop the virtual time.
+	for r.disk.reading.Load() > 0 {
+		time.Sleep(time.Millisecond)
+	}
 	switch err := r.node.Crash(); {
 	case m.mayStop && errors.Is(err, syscall.ENOSPC):
 		w.reached.add(stoppedNode)

@@ -384,9 +384,19 @@ func (s *Server) awaitEvents(
 	defer context.AfterFunc(s.stopping, hurry)()
 	defer s.afterFence(c, func(error) { hurry() })()
 
+	had, err := s.applied(ctx)
+	if err != nil {
+		return q, err
+	}
 	newest, err := s.locate(ctx, w.Header(), r, p, &q, c)
 	if err != nil {
 		return q, err
+	}
+	// Catching up is a wait, too: the events that it has brought may have been erased since it began.
+	if newest > max(had, q.After) {
+		if _, err := s.position(ctx, c); err != nil {
+			return q, err
+		}
 	}
 	before := cmp.Or(q.Before, math.MaxUint64)
 	for {
@@ -456,7 +466,12 @@ func (s *Server) position(ctx context.Context, c oncelog.Consistency) (newest ui
 	for _, err := range s.cfg.Log.Events(ctx, waits, c) {
 		return 0, asUnavailable(err)
 	}
-	ended, cancel := context.WithCancel(ctx) // Await doesn't wait if its context has ended
+	return s.applied(ctx)
+}
+
+// applied returns the position of the newest event that this node has, without waiting.
+func (s *Server) applied(ctx context.Context) (uint64, error) {
+	ended, cancel := context.WithCancel(withGrant(ctx, nil)) // Await doesn't wait if its context has ended
 	cancel()
 	return s.cfg.Log.Await(ended, oncelog.Query{}, 0) // even if retention removed the newest event
 }

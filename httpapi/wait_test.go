@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -111,6 +112,17 @@ func TestWaitIsLinearizableAtItsEnd(t *testing.T) {
 		})
 		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
 	})
+}
+
+// The same can happen while a node catches up at the start of a request.
+func TestWaitIsLinearizableAfterCatchingUp(t *testing.T) {
+	t.Parallel()
+	log := new(fakeLog)
+	log.afterRead = sync.OnceFunc(func() {
+		log.noQuorum.Store(true)
+		publishTo(t, log, "order")
+	})
+	require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
 }
 
 // A reader of new events learns its starting position, even if there are no new events yet, and

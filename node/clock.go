@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // Now tells the API the time. See httpapi/clock.go.
@@ -30,4 +31,20 @@ func (n *Node) checkGrants(ctx context.Context, events []oncelog.Event) error {
 	}
 	return fmt.Errorf("%w: a grant only fits if an allowance has expired, and the nodes don't agree on the time",
 		oncelog.ErrNotApplied)
+}
+
+// addCheckpoint writes the leader's two times to the log.
+func (n *Node) addCheckpoint(ctx context.Context) error {
+	// The log counts milliseconds. A checkpoint needs a later one than the last, and a hold lasts through its last one.
+	time.Sleep(time.Millisecond)
+	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
+	tick := n.group.Tick()
+	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(tick, last)); err != nil {
+		return err
+	}
+	all := n.group.FSM.TimeCheckpoints()
+	if len(all) == 0 || all[len(all)-1].Tick < tick || all[len(all)-1].Last < last {
+		return errors.New("another time checkpoint came first")
+	}
+	return nil
 }

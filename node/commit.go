@@ -1,10 +1,7 @@
 package node
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -29,20 +26,4 @@ func (n *Node) commit(command []byte) (any, error) {
 		return nil, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
 	}
 	return result, nil
-}
-
-// addCheckpoint writes the leader's two times to the log.
-func (n *Node) addCheckpoint(ctx context.Context) error {
-	// The log counts milliseconds. A checkpoint needs a later one than the last, and a hold lasts through its last one.
-	time.Sleep(time.Millisecond)
-	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
-	tick := n.group.Tick()
-	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(tick, last)); err != nil {
-		return err
-	}
-	all := n.group.FSM.TimeCheckpoints()
-	if len(all) == 0 || all[len(all)-1].Tick < tick || all[len(all)-1].Last < last {
-		return errors.New("another time checkpoint came first")
-	}
-	return nil
 }

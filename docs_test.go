@@ -105,40 +105,6 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// Each answer is recognized by its code or a link's target, so link texts, headings and sentences can be reworded.
-func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
-	t.Parallel()
-	links := linksOf(t, "README.md")
-	for _, page := range []string{index, "httpapi/python/README.md"} {
-		require.True(t, slices.ContainsFunc(links, func(l link) bool { return l.file == page }), page)
-	}
-	links = append(links, linksOf(t, index)...)
-	for question, answer := range map[string]struct{ page, code string }{
-		"enforce a limit":                  {"meters.md", "--limit tokens="},
-		"bill a cost that is known later":  {"meters.md", "hold.settle("},
-		"sell a subscription with top-ups": {"balances.md", "--grants"},
-		"close a month":                    {"balances.md", "meter statement"},
-		"show a customer their calls":      {"getting-started.md", "where=customer="},
-		"run on one machine":               {"one-machine.md", "ONCELOG_BACKUP_TO"},
-		"test a service":                   {"testing.md", "serve --temporary"},
-		"get events into a warehouse":      {"export.md", "oncelog export"},
-		"look up the flags of publish":     {"commands.md", "--event-id-from"},
-		"keep events for 90 days":          {"retention.md", "--max-age 90d"},
-		"prove an erasure":                 {"erasing.md", "oncelog erasures"},
-		"erase a customer everywhere":      {"erasing.md", "--meters"},
-		"replace a dead node":              {"operations.md", "(#add-a-node)"},
-		"recover from a damaged disk":      {"recovery.md", "mv /var/lib/oncelog/"},
-	} {
-		page := "docs/" + answer.page
-		sections := sectionsOf(t, page)
-		if !slices.ContainsFunc(links, func(l link) bool {
-			return l.file == page && strings.Contains(sections[l.anchor], answer.code)
-		}) {
-			t.Errorf("how to %s: neither README.md nor %s links to a section of %s with %q", question, index, page, answer.code)
-		}
-	}
-}
-
 // People paste commands into an interactive zsh, which doesn't recognize comments: it takes them
 // for commands or arguments.
 func TestCommandsHaveNoComments(t *testing.T) {

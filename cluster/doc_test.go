@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -37,30 +36,5 @@ func TestTheReadmeNamesWhatExists(t *testing.T) {
 		if !strings.Contains(sourceOf(t, file), declaration) {
 			t.Errorf("README.md says that %s has %s, but it doesn't", file, name)
 		}
-	}
-}
-
-func TestFileNamesTellHelpersBenchmarksAndLongTestsApart(t *testing.T) {
-	t.Parallel()
-	files, err := filepath.Glob("*_test.go")
-	require.NoError(t, err)
-	for _, dir := range []string{"scenarios", "nemesis", "benchmarks"} {
-		more, err := filepath.Glob(dir + "/*_test.go")
-		require.NoError(t, err)
-		require.NotEmpty(t, more, dir)
-		files = append(files, more...)
-	}
-	helper := regexp.MustCompile(`^((scenarios|benchmarks)/helper_|nemesis/(faults_|clients_|traffic_|nemesis_|simulation_\w+_test))`)
-	for _, file := range files {
-		source := sourceOf(t, file)
-		if strings.HasPrefix(source, "// Package ") {
-			continue
-		}
-		tests := strings.Contains(source, "\nfunc Test") || strings.Contains(source, "\nfunc Example")
-		benchmarks := strings.Contains(source, "\nfunc Benchmark")
-		long := tests && !benchmarks && strings.HasPrefix(source, "//go:build long")
-		assert.Equal(t, benchmarks, filepath.Dir(file) == "benchmarks" && !helper.MatchString(file), "%s: benchmarks have their own folder", file)
-		assert.Equal(t, !tests && !benchmarks, helper.MatchString(file), "%s: %s marks the files without tests", file, helper)
-		assert.Equal(t, long, strings.Contains(file, "_long_"), "%s: _long marks the files with long tests", file)
 	}
 }

@@ -60,6 +60,10 @@ cluster: build-quick ## three nodes on this machine, on PORT (8080) and the next
 demo: build-quick ## a cluster under load, its leader killed after 5 s and brought back, and the verdict
 	@exec $(BIN) demo
 
+.PHONY: tour
+tour: ## follow one event through three nodes, and see which code handles it
+	@$(GO_TEST) ./cluster/clustertest -run Tour -v
+
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 # Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
 .PHONY: test
@@ -70,6 +74,11 @@ test: TESTED = $(filter-out %/browsertest,$(shell go list ./...))
 test: ## the quick and the slow tests
 	@echo "Building the tests. The first build takes a few minutes."
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./raftfsm/store ./httpapi $(TESTED)
+
+.PHONY: test-one
+test-one: ## the tests of PKG that match ONLY, with the flags of "make test"; LONG=1 includes long tests
+	$(if $(PKG),,$(error name a package, as in "make test-one PKG=./node/ingest ONLY=Proposer"))
+	@$(GO_TEST) -tags $(if $(LONG),long),$(INVARIANTS) -count=1 -v -run '$(value ONLY)' $(PKG)
 
 .PHONY: bench
 bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" and so on

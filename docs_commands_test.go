@@ -99,9 +99,9 @@ func TestTheFirstCommandsShareWhatTheyCompile(t *testing.T) {
 	}
 	goCommand := regexp.MustCompile(`go (?:build|test) [^&\n]*`)
 	// The dependencies don't know our tag, and the other flags don't reach the compiler.
-	harmless := regexp.MustCompile(` -(?:tags oncelog_invariants|ldflags='[^']*'|vet=off|(?:o|p|timeout) \S+)`)
+	harmless := regexp.MustCompile(` -(?:tags oncelog_invariants|ldflags='[^']*'|vet=off|v$|(?:o|p|run|timeout) \S+)`)
 	flag := regexp.MustCompile(` -\S+`)
-	for _, target := range []string{"cluster", "demo", "test"} {
+	for _, target := range []string{"cluster", "demo", "tour", "test"} {
 		commands := goCommand.FindAllString(recipe(target), -1)
 		require.NotEmpty(t, commands, target)
 		for _, command := range commands {

@@ -13,7 +13,7 @@ import (
 
 // TestTour follows one event through three real nodes. Each step prints the functions that do its work, in their order:
 //
-//	go test ./cluster/clustertest -run Tour -v
+//	make tour
 //
 // When you read them, skip whatever mentions meters, limits, holds or eras. A plain event needs none of that.
 func TestTour(t *testing.T) {

@@ -1,4 +1,4 @@
-# "make help" lists the targets. Most need only Go. image and compose also need Docker, and race needs a
+# "make help-all" lists the targets. Most need only Go. image and compose also need Docker, and race needs a
 # C compiler. CONTRIBUTING.md lists the programs that some tests use.
 SHELL := /bin/bash
 GOLANGCI_LINT := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
@@ -84,8 +84,13 @@ test-one: ## the tests of PKG that match ONLY, with the flags of "make test"; LO
 bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" and so on
 	@exec $(BIN) bench $(BENCH)
 
-.PHONY: help
-help: ## list the targets
+COMMON_TARGETS := cluster demo tour test test-one bench help-all build test-short test-long race simulate lint
+
+.PHONY: help help-all
+help: ## list the common targets
+	@awk -F ':.*## ' 'NF > 1 && index(" $(COMMON_TARGETS) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+help-all: ## list all targets
 	@awk -F ':.*## ' '/^##@ / {print gap substr($$0, 5) ":"; gap = "\n"} \
 		/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 

@@ -94,11 +94,11 @@ help-all: ## list all targets
 	@awk -F ':.*## ' '/^##@ / {print gap substr($$0, 5) ":"; gap = "\n"} \
 		/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# With the tests' flags, Go compiles the dependencies once for both. The tests' tag only changes our own packages.
+# With the tests' flags, including their tag, Go compiles each package once for both.
 .PHONY: build-quick
 build-quick:
 	@echo "Building $(BIN). The first build takes a minute or two."
-	@$(GO_BUILD) -o $(BIN) ./cmd/oncelog
+	@$(GO_BUILD) -tags $(INVARIANTS) -o $(BIN) ./cmd/oncelog
 
 ##@ Build and package
 

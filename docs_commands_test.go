@@ -108,6 +108,7 @@ func TestTheFirstCommandsShareWhatTheyCompile(t *testing.T) {
 			require.Equal(t, []string{" -pgo=off"}, flag.FindAllString(harmless.ReplaceAllString(command, ""), -1), command)
 		}
 	}
-	require.NotContains(t, recipe("cluster"), "oncelog_invariants", "people use this program after the cluster has stopped")
+	require.Contains(t, recipe("cluster"), "-tags oncelog_invariants", "the tests would compile our own packages again")
+	require.NotContains(t, recipe("build"), "oncelog_invariants", "this program is for production")
 	require.NotContains(t, recipe("bench"), "-pgo=off", "a benchmark must measure what a release would do")
 }

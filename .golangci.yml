@@ -148,7 +148,7 @@ linters:
           allow:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
-            - github.com/oncelog/oncelog/node/retention
+            - github.com/oncelog/oncelog/node/retention/ruleset
             - github.com/oncelog/oncelog/node/schema
             - github.com/oncelog/oncelog/node/security
             - github.com/oncelog/oncelog/node/shellwords
@@ -156,6 +156,17 @@ linters:
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}
+            - {pkg: github.com/cockroachdb, desc: "clients know no store"}
+            - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
+        shared-with-commands:
+          list-mode: lax
+          files:
+            - "${config-path}/node/retention/ruleset/*.go"
+            - "!$test"
+          allow:
+            - github.com/oncelog/oncelog/node/schema
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "clients import this package"}
             - {pkg: github.com/cockroachdb, desc: "clients know no store"}
             - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
         measuring:

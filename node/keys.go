@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -15,7 +15,7 @@ func (s service) KeepKeys(ctx context.Context, topic string) (time.Duration, err
 	if err != nil || !s.group.FSM.KeysExpire(topic) {
 		return 0, err
 	}
-	return retention.Finder(rules)(topic).KeepKeys, nil
+	return ruleset.Finder(rules)(topic).KeepKeys, nil
 }
 
 // FutureDates tells the API which of some topics have keys that a first rule with keep-keys couldn't let expire in time.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -28,4 +30,11 @@ func (t *Trimmer) cluster() part.Cluster {
 		return t.Cluster
 	}
 	return part.Operating(t.Operate, t.CatchUp)
+}
+
+// Finder returns a function that finds the rule of a topic.
+//
+// Deprecated: Use [ruleset.Finder].
+func Finder(rules []oncelog.RetentionRule) func(topic string) oncelog.RetentionRule {
+	return ruleset.Finder(rules)
 }

@@ -7,7 +7,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
-	"github.com/oncelog/oncelog/node/schema"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -227,7 +226,7 @@ func (t *Trimmer) trim(ctx context.Context, rules []oncelog.RetentionRule) error
 		return err
 	}
 	// For a topic without a rule, keeps has no entry, and the zero Keep keeps everything.
-	ruleOf := Finder(rules)
+	ruleOf := ruleset.Finder(rules)
 	uncounted := t.uncounted()
 	keep := func(topic string) store.Keep {
 		if uncounted.Match(topic) {
@@ -265,21 +264,6 @@ func (t *Trimmer) uncounted() oncelog.TopicPatterns {
 		return nil
 	}
 	return t.Uncounted()
-}
-
-// Finder returns a function that finds the rule of a topic: the one with its name, or else the one
-// with the longest prefix, or else the default rule. If there is none, the rule is zero.
-func Finder(rules []oncelog.RetentionRule) func(topic string) oncelog.RetentionRule {
-	patterns, literal := make(map[string]oncelog.RetentionRule), make(map[string]oncelog.RetentionRule)
-	for _, r := range rules {
-		if r.Literal {
-			literal[r.Topic] = r
-		} else {
-			patterns[cmp.Or(r.Topic, "*")] = r
-		}
-	}
-	table := schema.NewTable(patterns)
-	return func(topic string) oncelog.RetentionRule { return cmp.Or(literal[topic], table.Find(topic)) }
 }
 
 // keeps returns what each rule keeps.

@@ -197,24 +197,6 @@ func TestRules(t *testing.T) {
 	require.ErrorIs(t, trimmer.Set(t.Context(), oncelog.RetentionRule{MaxAge: time.Hour}), oncelog.ErrRefused)
 }
 
-func TestTheMostSpecificRuleApplies(t *testing.T) {
-	t.Parallel()
-	ruleOf := Finder([]oncelog.RetentionRule{
-		{MaxEvents: 1},
-		{Topic: "u*", MaxEvents: 2},
-		{Topic: "usage.*", MaxEvents: 3},
-		{Topic: "usage.a", MaxEvents: 4},
-		{Topic: "old*", MaxEvents: 5, Literal: true},
-		{Topic: "*", MaxEvents: 6, Literal: true},
-	})
-	for topic, want := range map[string]uint64{
-		"other": 1, "u": 2, "usage": 2, "usage.": 3, "usage.ab": 3, "usage.a": 4, "old*": 5, "older": 1, "*": 6,
-	} {
-		require.Equal(t, want, ruleOf(topic).MaxEvents, topic)
-	}
-	require.Zero(t, Finder(nil)("any"))
-}
-
 func TestARuleThatKeepsEventsOverridesOneThatRemovesThem(t *testing.T) {
 	t.Parallel()
 	for _, keeping := range []oncelog.RetentionRule{

@@ -20,7 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -138,7 +138,7 @@ func TestRepeatingFinishesAfterAKillAtEachStep(t *testing.T) {
 
 		s, err := readDefinitions(t.Context(), log)
 		require.NoError(t, err)
-		require.NotEqualValues(t, 20, retention.Finder(s.rules)("logs.audit").MaxEvents)
+		require.NotEqualValues(t, 20, ruleset.Finder(s.rules)("logs.audit").MaxEvents)
 		require.False(t, len(s.schemas) == 1 && s.schemas[0].Topic == "*", "logs.* is rejected")
 		require.True(t, len(s.rules) == 1 || s.meter("new").Ready, "a rule came before the meter had counted")
 		for _, consumer := range s.consumers {

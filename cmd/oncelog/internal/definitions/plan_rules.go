@@ -13,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 )
 
 // maxRules is raftfsm.MaxRules, which clients can't import.
@@ -29,7 +29,7 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 	// A new rule takes its topics from a more general rule, so that rule decides whether they lose anything. A literal
 	// rule only covers one topic of the prefix that replaces it, so both comparisons count there.
 	patterns := slices.DeleteFunc(slices.Clone(p.state.rules), func(r oncelog.RetentionRule) bool { return r.Literal })
-	followed := retention.Finder(patterns)(r.name)
+	followed := ruleset.Finder(patterns)(r.name)
 	step := Step{Action: Create, Loss: keepsLess(followed, r.want), sets: r.want, isLate: true}
 	if has != nil {
 		step.Action = Change
@@ -117,7 +117,7 @@ func (p *Plan) finalRules() func(topic string) oncelog.RetentionRule {
 	for _, r := range p.file.rules {
 		byTopic[r.want.Topic] = r.want
 	}
-	return retention.Finder(slices.Collect(maps.Values(byTopic)))
+	return ruleset.Finder(slices.Collect(maps.Values(byTopic)))
 }
 
 // tryRules adds how many events of each topic a tighter rule removes now.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -286,16 +286,16 @@ func TestNoTopicFollowsAWrongRule(t *testing.T) {
 		s, wanted := stateOf(&File{}), rules.Draw(t, "file")
 		s.rules = rules.Draw(t, "cluster")
 		f := fileOf(t, (&state{rules: wanted}).text())
-		old, final := retention.Finder(s.rules), retention.Finder(with(s.rules, wanted...))
+		old, final := ruleset.Finder(s.rules), ruleset.Finder(with(s.rules, wanted...))
 		_, steps := compare(f, s).phases()
 		for i, step := range steps {
 			_, rest := compare(f, s).phases()
 			require.Equal(t, steps[i:], rest)
-			before := retention.Finder(s.rules)
+			before := ruleset.Finder(s.rules)
 			s.rules = with(s.rules, step.sets.(oncelog.RetentionRule))
 			loses := false
 			for _, topic := range []string{"a", "ax", "ab", "abx", "abc", "b", "x"} {
-				now := retention.Finder(s.rules)(topic)
+				now := ruleset.Finder(s.rules)(topic)
 				require.Contains(t, []oncelog.RetentionRule{old(topic), final(topic)}, now)
 				for j, was := range limitsOf(before(topic)) {
 					loses = loses || limitsOf(now)[j] < was

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 )
 
 // PinnedKeys returns a warning if a date in the future will keep a new rule from letting the existing keys expire, or "".
@@ -43,7 +43,7 @@ func PinnedKeys(
 
 // KeyWarnings returns a sentence for each existing rule that lets keys expire in the topics that a meter gains.
 func KeyWarnings(rules []oncelog.RetentionRule, from, to oncelog.TopicPatterns) (all []string) {
-	ruleOf, added := retention.Finder(rules), TopicsBeyond(to, from)
+	ruleOf, added := ruleset.Finder(rules), TopicsBeyond(to, from)
 	for _, rule := range rules {
 		if rule.KeepKeys > 0 && len(added) > 0 && Reaches(rule, ruleOf, added) {
 			all = append(all, fmt.Sprintf("the keys of %s can expire after %s, and a retry with a new timestamp then counts twice",

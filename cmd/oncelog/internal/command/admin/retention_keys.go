@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 )
 
 // checkKeepKeys reports a wrong --keep-keys in terms of flags, where [oncelog.RetentionRule.Validate] would name fields.
@@ -79,7 +79,7 @@ func warnOfPermanentKeys(ctx context.Context, c *console.Console, log *client.Cl
 	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
 	defer cancel()
 	rules, _ := log.Retention(ctx)
-	if keep := retention.Finder(rules)(rule.Topic).KeepKeys; keep > 0 {
+	if keep := ruleset.Finder(rules)(rule.Topic).KeepKeys; keep > 0 {
 		c.Say("%s", c.Wrap("warning: these keys will no longer expire, unless you add --keep-keys "+flagtype.DurationText(keep)))
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 )
 
 // previewRetention shows what a rule would remove now.
@@ -67,7 +67,7 @@ func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.
 // finderWith returns what finds a topic's rule once a new rule is set. It changes rules.
 func finderWith(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) func(string) oncelog.RetentionRule {
 	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
-	return retention.Finder(append(others, rule))
+	return ruleset.Finder(append(others, rule))
 }
 
 // excessOf returns the topics that exceed a rule.

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 )
 
 // confirmRule reports what a new rule would do, and asks if it could be a costly mistake. Without --keep-keys, it
@@ -86,7 +86,7 @@ func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client,
 	}
 	removed := rules[i]
 	rules = slices.Delete(rules, i, i+1)
-	next := retention.Finder(rules)(topic)
+	next := ruleset.Finder(rules)(topic)
 	if next == (oncelog.RetentionRule{}) || next.Resting {
 		return nil
 	}

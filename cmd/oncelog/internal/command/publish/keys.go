@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -68,5 +68,5 @@ func keepKeysOf(ctx context.Context, log *client.Client, topic string) time.Dura
 	}
 	// An earlier version only has the rules. It logs a refusal if the token may not read them.
 	rules, _ := log.Retention(ctx)
-	return retention.Finder(rules)(topic).KeepKeys
+	return ruleset.Finder(rules)(topic).KeepKeys
 }

@@ -23,7 +23,15 @@ import (
 
 const patience = 2 * time.Minute
 
-func TestMain(m *testing.M) { os.Exit(nodetest.Main{M: m}.Run()) }
+func TestMain(m *testing.M) {
+	endBrowser := browsertest.Share()
+	code := nodetest.Main{M: m}.Run()
+	if err := endBrowser(); err != nil {
+		fmt.Fprintln(os.Stderr, "ending Chromium:", err)
+		code = 1
+	}
+	os.Exit(code)
+}
 
 // startForPage starts a cluster for a test with a browser.
 func startForPage(t *testing.T, o cluster.Options) *cluster.Cluster {

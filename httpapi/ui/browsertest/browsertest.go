@@ -66,10 +66,31 @@ type Page struct {
 // Zone is the browser's time zone. It isn't UTC, so that tests notice if a page confuses the two.
 const Zone = "Europe/Berlin"
 
-// Open opens a page in a new browser. The browser resolves every host name to 127.0.0.1 and trusts
-// every certificate.
-func Open(t *testing.T, url string) *Page {
+// chromium is a browser that starts when a test first needs it.
+type chromium struct {
+	// mu guards the fields below, which are nil while the browser doesn't run.
+	mu   sync.Mutex
+	ctx  context.Context
+	stop context.CancelFunc
+}
+
+// shared is nil unless TestMain has called [Share].
+var shared *chromium
+
+// Share makes all tests of a package use one Chromium. Call it in TestMain, and call end after the tests.
+func Share() (end func() error) {
+	shared = new(chromium)
+	return shared.end
+}
+
+// start starts the browser unless it's running, and returns its context.
+func (c *chromium) start(t *testing.T) context.Context {
 	t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx != nil {
+		return c.ctx
+	}
 	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]),
 		chromedp.ExecPath(Chromium(t)), chromedp.NoSandbox,
 		// A graphics card that is emulated costs more CPU time than drawing without one.
@@ -78,15 +99,43 @@ func Open(t *testing.T, url string) *Page {
 		chromedp.Flag("host-resolver-rules", "MAP * 127.0.0.1"))
 	allocator, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	ctx, _ := chromedp.NewContext(allocator)
-	t.Cleanup(func() {
-		// This also removes the profile, after chromedp has ended all processes that write there.
-		require.NoError(t, chromedp.Cancel(ctx))
+	if err := chromedp.Do(ctx); err != nil {
 		stop()
-	})
+		require.NoError(t, err)
+	}
+	c.ctx, c.stop = ctx, stop
+	return ctx
+}
+
+// end waits for the browser's processes to exit, and removes its profile.
+func (c *chromium) end() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx == nil {
+		return nil
+	}
+	err := chromedp.Cancel(c.ctx)
+	c.stop()
+	c.ctx, c.stop = nil, nil
+	return err
+}
+
+// Open opens a page in a new browser context, which has its own cookies, storage and permissions. Without
+// [Share], it also starts a new browser. The browser resolves every host name to 127.0.0.1 and trusts every
+// certificate.
+func Open(t *testing.T, url string) *Page {
+	t.Helper()
+	c := shared
+	if c == nil {
+		c = new(chromium)
+		t.Cleanup(func() { require.NoError(t, c.end()) })
+	}
+	ctx, dispose := chromedp.NewContext(c.start(t), chromedp.WithNewBrowserContext())
+	t.Cleanup(dispose)
 	return open(ctx, t, url)
 }
 
-// NewTab opens a page in another tab of p's browser, until the test t ends.
+// NewTab opens a page in another tab of p's browser context, until the test t ends.
 func (p *Page) NewTab(t *testing.T, url string) *Page {
 	t.Helper()
 	ctx, closeTab := chromedp.NewContext(p.ctx)

@@ -4,10 +4,8 @@ package benchmarks
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,7 +14,6 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/loadgen"
@@ -47,56 +44,6 @@ func BenchmarkReturn(b *testing.B) {
 	}
 	b.ReportMetric(seconds[1]/seconds[0], "time-ratio")
 	b.ReportMetric(written[1]/written[0], "bytes-ratio")
-}
-
-// Batches while a node is away, next to 0.5.0, which keeps no entries for it.
-func BenchmarkPublishingWhileAway(b *testing.B) {
-	now, earlier := startSubject(b, nodetest.Program(b), 3), startSubject(b, releases.BeforeStatements.Build(b), 3)
-	for _, s := range []*subject{now, earlier} {
-		s.load(b, 4_000_000, batchEvents, batchers) // or a copy of the store would soon be smaller
-		s.stopFollower(b)
-	}
-	keeping, dropping := now.batches(manyCustomers), earlier.batches(manyCustomers)
-	inTurns(b, keeping, dropping)
-	reportRatio(b, "now", keeping, "earlier", dropping)
-	rig.AwaitCatchUpFromLog(b, now.Cluster) // with too many turns, the entries are dropped
-}
-
-// The bytes that a node writes for an event that arrives alone, in a new Raft log and in one of the usual
-// length. PostgreSQL inserts as many bytes of JSON with a unique key. Its figure includes a checkpoint.
-func BenchmarkLoneEvent(b *testing.B) {
-	const events = 5000
-	for name, program := range map[string]string{"now": nodetest.Program(b), "earlier": releases.BeforeStatements.Build(b)} {
-		s := startSubject(b, program, 1)
-		perEvent := func(events int) float64 {
-			before := writtenBy(b, s.Nodes()[0].PID())
-			s.load(b, events, 1, 1)
-			return (writtenBy(b, s.Nodes()[0].PID()) - before) / float64(events)
-		}
-		b.ReportMetric(perEvent(events), name+"-new-B")
-		perEvent(1 << 16)
-		b.ReportMetric(perEvent(events), name+"-usual-B")
-		b.ReportMetric(logMiB(b, s.Nodes()[0])*(1<<20)/(1<<16+2*events), "B/entry")
-	}
-
-	conn := startPostgres(b, "CREATE TABLE events (id text PRIMARY KEY, event jsonb)")[0]
-	byServer := func() (sum float64) {
-		_, err := conn.Exec(b.Context(), "CHECKPOINT")
-		require.NoError(b, err)
-		var pids []int
-		require.NoError(b, conn.QueryRow(b.Context(), "SELECT array_agg(pid) FROM pg_stat_activity").Scan(&pids))
-		for _, pid := range pids {
-			sum += writtenBy(b, pid)
-		}
-		return sum
-	}
-	before := byServer()
-	for i := range events {
-		_, err := conn.Exec(b.Context(), "INSERT INTO events VALUES (md5($1), $2) ON CONFLICT DO NOTHING",
-			fmt.Sprint(i), `{"text":"`+strings.Repeat("x", 400)+`"}`)
-		require.NoError(b, err)
-	}
-	b.ReportMetric((byServer()-before)/events, "postgres-B")
 }
 
 // load publishes new events of about 440 bytes.

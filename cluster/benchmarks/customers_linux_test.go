@@ -43,15 +43,6 @@ func BenchmarkCustomersInBatches(b *testing.B) {
 	}
 }
 
-// Single events with a limit, of a million customers and of one.
-func BenchmarkCustomersWithALimit(b *testing.B) {
-	s := startMetered(b, 1, million)
-	many, one := s.singles(million, plenty), startMetered(b, 1, 1).singles(1, plenty)
-	inTurns(b, many, one)
-	reportRatio(b, "million", many, "one", one)
-	b.ReportMetric(s.peakMiB(b), "MiB-peak")
-}
-
 // Batches of ten million customers next to those of a million, with the default cache and with one
 // that has room for all rows.
 func BenchmarkCustomersTenMillion(b *testing.B) {

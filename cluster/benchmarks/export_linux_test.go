@@ -22,38 +22,8 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-// One node has a million events, or ONCELOG_EXPORT_EVENTS. "oncelog export" and "oncelog events --output
-// json | gzip -1" write them to a file in turns. The results are their speeds and their files' sizes, and
-// the export's peak memory for all events and for a tenth of them.
-func BenchmarkExport(b *testing.B) {
-	events, err := strconv.Atoi(cmp.Or(os.Getenv("ONCELOG_EXPORT_EVENTS"), "1000000"))
-	require.NoError(b, err)
-	c, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Nodes: 1, Timeout: rig.Patience, Dir: b.TempDir()})
-	require.NoError(b, err)
-	defer func() { require.NoError(b, c.Close()) }()
-	rig.PublishUsage(b, c, 0, events)
-
-	var exported, piped, tenth cost
-	for b.Loop() {
-		dir := b.TempDir()
-		exported.add(b, rig.ExportCommand(b, c.Targets(), dir), dir)
-		dir = b.TempDir()
-		piped.add(b, exec.CommandContext(b.Context(), "bash", "-o", "pipefail", "-c",
-			`"$0" events --output json --targets "$1" | gzip -1 >"$2/events.jsonl.gz"`,
-			nodetest.Program(b), c.Targets()[0], dir), dir)
-		dir = b.TempDir()
-		tenth.add(b, rig.ExportCommand(b, c.Targets(), dir, "--before", strconv.Itoa(events/10+1)), dir)
-	}
-	all := float64(events * b.N)
-	b.ReportMetric(all/exported.time.Seconds(), "export-events/s")
-	b.ReportMetric(all/piped.time.Seconds(), "pipe-events/s")
-	b.ReportMetric(float64(exported.fileBytes)/all, "export-B/event")
-	b.ReportMetric(float64(piped.fileBytes)/all, "pipe-B/event")
-	b.ReportMetric(float64(exported.peakBytes)/(1<<20), "peak-MiB")
-	b.ReportMetric(float64(tenth.peakBytes)/(1<<20), "peak-of-tenth-MiB")
-}
-
-// The same events are exported as JSON lines and as Parquet with three columns, in turns. Then 300 random
+// One node has a million events, or ONCELOG_EXPORT_EVENTS.
+// They are exported as JSON lines and as Parquet with three columns, in turns. Then 300 random
 // payloads of 1 MB are exported as Parquet, once with a column that holds their whole text.
 func BenchmarkExportAsParquet(b *testing.B) {
 	events, err := strconv.Atoi(cmp.Or(os.Getenv("ONCELOG_EXPORT_EVENTS"), "1000000"))

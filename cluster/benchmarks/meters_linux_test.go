@@ -42,10 +42,9 @@ import (
 //
 // These variables change their sizes.
 const (
-	turnVariable      = "ONCELOG_TURN_MS"   // the length of a turn: 2,000
-	nodesVariable     = "ONCELOG_NODES"     // 3, except in BenchmarkMeterMemory, which has 1
-	eventsVariable    = "ONCELOG_EVENTS"    // of the large log: 20 million
-	customersVariable = "ONCELOG_CUSTOMERS" // in BenchmarkMeterMemory: a million
+	turnVariable   = "ONCELOG_TURN_MS" // the length of a turn: 2,000
+	nodesVariable  = "ONCELOG_NODES"   // 3
+	eventsVariable = "ONCELOG_EVENTS"  // of the large log: 20 million
 )
 
 const (
@@ -142,21 +141,6 @@ func BenchmarkMeterOfALargeLog(b *testing.B) {
 	b.ReportMetric(float64(elections), "elections")
 	reportRatio(b, "meter", fromLarge, "scan", scan)
 	reportRatio(b, "meter", fromLarge, "small-meter", fromSmall)
-}
-
-// One node has 16 meters. Each customer gets a first event, and then further ones in an
-// order that no cache helps with.
-func BenchmarkMeterMemory(b *testing.B) {
-	s, customers := startSubject(b, nodetest.Program(b), 1), benchSize(b, customersVariable, 1_000_000)
-	for i := range oncelog.MaxMeters {
-		m := tokensMeter
-		m.Name = fmt.Sprint(m.Name, i)
-		s.create(b, m)
-	}
-	first, further := s.fill(b, customers, customers), s.batches(customers)
-	inTurns(b, further)
-	reportRatio(b, "further", further, "first", first)
-	b.ReportMetric(s.peakMiB(b), "MiB-peak")
 }
 
 // peakMiB returns the most memory that a node has used.

@@ -1,7 +1,9 @@
 package scenarios
 
 import (
+	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -11,7 +13,14 @@ import (
 func TestTwoNodesRestartWhileTheThirdHangs(t *testing.T) {
 	t.Parallel()
 	c := rig.Processes(t)
-	t.Logf("they accept events after %s", rig.RestartTwoOfThree(t, c, true))
-	_, err := c.Nodes()[0].Client().Publish(t.Context(), rig.Event("t", "without the third"))
+	nodes := c.Nodes()
+	require.NoError(t, nodes[2].Pause())
+	require.NoError(t, errors.Join(nodes[0].Kill(), nodes[1].Kill()))
+	begin := time.Now()
+	require.NoError(t, errors.Join(nodes[0].Start(), nodes[1].Start()))
+	require.NoError(t, c.WaitReady(t.Context()))
+	t.Logf("they accept events after %s", time.Since(begin))
+	require.NoError(t, nodes[2].Kill())
+	_, err := nodes[0].Client().Publish(t.Context(), rig.Event("t", "without the third"))
 	require.NoError(t, err)
 }

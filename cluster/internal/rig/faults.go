@@ -1,11 +1,9 @@
 package rig
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,26 +23,6 @@ func SilenceAll(l *cluster.Links, n *cluster.Node, w faultnet.Direction) {
 			l.Silence(other, n)
 		}
 	}
-}
-
-// RestartTwoOfThree restarts two nodes while the third is off, or hangs. It returns the time until they
-// accept events.
-func RestartTwoOfThree(tb testing.TB, c *cluster.Cluster, hangs bool) time.Duration {
-	tb.Helper()
-	third := c.Nodes()[2]
-	require.NoError(tb, c.Start(tb.Context()))
-	if hangs {
-		require.NoError(tb, third.Pause())
-	} else {
-		require.NoError(tb, third.Kill())
-	}
-	require.NoError(tb, errors.Join(c.Nodes()[0].Kill(), c.Nodes()[1].Kill()))
-	begin := time.Now()
-	require.NoError(tb, errors.Join(c.Nodes()[0].Start(), c.Nodes()[1].Start()))
-	require.NoError(tb, c.WaitReady(tb.Context()))
-	took := time.Since(begin)
-	require.NoError(tb, third.Kill())
-	return took
 }
 
 // busyVariable makes this program do nothing but use CPU time.

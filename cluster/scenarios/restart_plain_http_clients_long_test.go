@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/proxies"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 )
@@ -188,15 +189,19 @@ func TestOrdinaryClientsNoticeNoRestart(t *testing.T) {
 			using.Go(func() { use(o, fmt.Sprint(kind, " ", i)) })
 		}
 	}
-	start("go", clients, c.Targets(), func(o *ordinary, name string) { o.useGo(ctx, new(http.Transport), name) })
+	useGo := func(o *ordinary, name string) { o.useGo(ctx, new(http.Transport), name) }
+	start("go", clients, c.Targets(), useGo)
 	if _, err := exec.LookPath("python3"); err == nil {
 		start("python", 1, c.Targets(), func(o *ordinary, _ string) { o.usePython(ctx, clients) })
 	}
 	if _, err := exec.LookPath("curl"); err == nil {
 		start("curl", clients/10, c.Targets(), func(o *ordinary, name string) { o.useCurl(ctx, name) })
 	}
-	for i, transport := range nginxFor(t, c) {
-		start(fmt.Sprint("nginx ", i), clients, []string{"http://localhost/log"}, func(o *ordinary, name string) { o.useGo(ctx, transport.Clone(), name) })
+	if _, err := proxies.Nginx.Program(); err == nil {
+		keepAlive := proxies.Nginx.With("upstream oncelog {", "upstream oncelog { keepalive 16;").
+			With("proxy_http_version", `proxy_set_header Connection ""; proxy_http_version`)
+		start("nginx", clients, []string{proxies.Nginx.Start(t, c)}, useGo)
+		start("nginx with keepalive", clients, []string{keepAlive.Start(t, c)}, useGo)
 	}
 
 	for range rolls {

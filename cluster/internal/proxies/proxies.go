@@ -1,7 +1,8 @@
 // Package proxies starts reverse proxies in front of a test's nodes, with the configurations in docs/operations.md.
 //
-// A proxy verifies the nodes' certificates as the manual says, so the cluster needs a secret. Toward its clients,
-// it speaks plain HTTP on loopback, because a test has no certificate for the proxy's own name.
+// A proxy verifies the nodes' certificates as the manual says, so the cluster needs a secret. Only nginx also works
+// without one. Toward its clients, a proxy speaks plain HTTP on loopback, because a test has no certificate
+// for the proxy's own name.
 package proxies
 
 import (
@@ -74,23 +75,31 @@ func localCaddy(t *testing.T, config, addr, _ string) string {
 }
 
 // Without returns the proxy without a directive of the manual.
-func (p Proxy) Without(directive string) Proxy {
+func (p Proxy) Without(directive string) Proxy { return p.With(directive, "") }
+
+// With returns the proxy with a text of the manual replaced.
+func (p Proxy) With(old, by string) Proxy {
 	localize := p.localize
 	p.localize = func(t *testing.T, config, addr, dir string) string {
 		t.Helper()
-		return localize(t, replace(t, config, directive, ""), addr, dir)
+		return localize(t, replace(t, config, old, by), addr, dir)
 	}
 	return p
+}
+
+// Program returns the path of the proxy's program, or an error if it isn't installed.
+func (p Proxy) Program() (string, error) {
+	if path, err := exec.LookPath(p.Name); err == nil {
+		return path, nil
+	}
+	return exec.LookPath("/usr/sbin/" + p.Name)
 }
 
 // Start runs the proxy in front of a cluster until the test ends, and returns the URL of the API there.
 // If the program is missing, it skips the test, or fails it in CI.
 func (p Proxy) Start(t *testing.T, c *cluster.Cluster) string {
 	t.Helper()
-	program, err := exec.LookPath(p.Name)
-	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/" + p.Name)
-	}
+	program, err := p.Program()
 	if err != nil {
 		require.Empty(t, os.Getenv("CI"), "needs %s, which .ci/install installs", p.Name)
 		t.Skipf("needs %s, which .ci/install installs", p.Name)
@@ -144,6 +153,10 @@ func (p Proxy) configFor(t *testing.T, c *cluster.Cluster, dir string) string {
 		config = replace(t, config, fmt.Sprintf("10.0.0.%d:8080", i+1), nodes[i%len(nodes)].Addresses().HTTP)
 	}
 	require.NotContains(t, config, "10.0.0.")
+	if rig.Spec(nodes[0]).Security.SecretFile == "" {
+		config = regexp.MustCompile(`(?m)^ *proxy_ssl_.*\n`).ReplaceAllString(config, "")
+		return replace(t, config, "proxy_pass https:", "proxy_pass http:")
+	}
 	authority := write(t, dir, "ca.crt", string(Secrets(t, c).APIAuthorities()))
 	return replace(t, config, "/etc/"+p.Name+"/oncelog-ca.crt", authority)
 }

@@ -30,13 +30,13 @@ const (
 	taskTopic = "task"
 	teamName  = "team"
 	teamSize  = 2
-	taskKeys  = 12
+	taskKeys  = 32
 	taskBatch = 10
 )
 
 var (
 	allTasks     = oncelog.Query{Topics: []string{taskTopic}}
-	teamSettings = oncelog.ConsumerSettings{Topics: allTasks.Topics, Key: "/payload/key", Lanes: 6, Lease: 2 * time.Second}
+	teamSettings = oncelog.ConsumerSettings{Topics: allTasks.Topics, Key: "/payload/key", Lanes: 16, Lease: 2 * time.Second}
 )
 
 // team is a publisher of tasks, and a consumer's workers that sometimes fail or die. Some tasks take so long that their
@@ -84,12 +84,12 @@ func (m *team) run(ctx context.Context) {
 	for i := range teamSize {
 		running.Go(func() {
 			for random := m.traffic.asker(m.name + 1 + i).random; ctx.Err() == nil; {
-				span, handlers := rig.Between(random, time.Second, 20*time.Second), oneOf(random, 1, 1, 1, 2, 16)
+				span, w := rig.Between(random, time.Second, 20*time.Second), randomWorker(random)
 				if m.isFaultless {
-					span, handlers = time.Hour, i+1
+					span, w = time.Hour, worker{handlers: i + 1}
 				}
 				life, die := context.WithTimeout(ctx, span)
-				running.Go(func() { m.work(life, handlers) })
+				running.Go(func() { m.work(life, w) })
 				<-life.Done()
 				die()
 			}
@@ -106,28 +106,50 @@ func (m *team) run(ctx context.Context) {
 	}
 }
 
+// worker describes one process of the team.
+type worker struct {
+	handlers int
+	// delay is added to each of its requests, so that tasks also end while a request is in progress.
+	delay time.Duration
+	// hasOldNodes makes the nodes reject its requests to give lanes back, as those of 0.11.0 do.
+	hasOldNodes bool
+}
+
+func randomWorker(random *rand.Rand) worker {
+	return worker{
+		handlers: oneOf(random, 1, 1, 1, 1, 2, 2, 16), delay: oneOf(random, 0, 150*time.Millisecond, 300*time.Millisecond),
+		hasOldNodes: random.IntN(2) == 0,
+	}
+}
+
 // connect returns the client of a process that is killed when life ends.
-func (m *team) connect(life context.Context) (*client.Client, error) {
+func (m *team) connect(life context.Context, w worker) (*client.Client, error) {
 	host := rig.Spec(m.nodes[0]).Hosts(launch.ClientHost)
 	context.AfterFunc(life, host.Kill)
-	link := client.WithTransport(func(t *http.Transport) http.RoundTripper { return &forgetfulLink{t, m} })
+	link := client.WithTransport(func(t *http.Transport) http.RoundTripper { return &workerLink{t, w, m} })
 	return m.cluster.Client(client.WithDialer(host.DialContext), link, client.WithLogger(slog.New(slog.DiscardHandler)),
 		client.WithTimeout(rig.Patience))
 }
 
-// forgetfulLink loses every other response to a request that gives lanes back. The network's faults rarely hit one.
-type forgetfulLink struct {
+// workerLink carries a worker's requests. It loses every other response to a request that gives lanes back, because the
+// network's faults rarely hit one.
+type workerLink struct {
 	*http.Transport
+	worker
 	team *team
 }
 
-func (l *forgetfulLink) RoundTrip(r *http.Request) (*http.Response, error) {
+func (l *workerLink) RoundTrip(r *http.Request) (*http.Response, error) {
 	var body []byte
 	if r.Body != nil {
 		body, _ = io.ReadAll(r.Body)
+		if l.hasOldNodes {
+			body = bytes.Replace(body, []byte(`"keep"`), []byte(`"what"`), 1) // an unknown field of the same length
+		}
 		r = r.Clone(r.Context())
 		r.Body = io.NopCloser(bytes.NewReader(body))
 	}
+	sleep.For(r.Context(), l.delay)
 	response, err := l.Transport.RoundTrip(r)
 	if err != nil || response.StatusCode != http.StatusOK || !bytes.Contains(body, []byte(`"keep"`)) {
 		return response, err
@@ -140,15 +162,15 @@ func (l *forgetfulLink) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // work is the life of one worker.
-func (m *team) work(life context.Context, handlers int) {
-	err := m.runConsumer(life, handlers)
+func (m *team) work(life context.Context, w worker) {
+	err := m.runConsumer(life, w)
 	if life.Err() == nil {
 		m.fault(fmt.Errorf("a worker has ended: %w", err))
 	}
 }
 
-func (m *team) runConsumer(life context.Context, handlers int) error {
-	log, err := m.connect(life)
+func (m *team) runConsumer(life context.Context, w worker) error {
+	log, err := m.connect(life, w)
 	if err != nil {
 		return err
 	}
@@ -158,7 +180,7 @@ func (m *team) runConsumer(life context.Context, handlers int) error {
 		return err
 	}
 	handle := func(_ context.Context, d client.Delivery) error { return m.handle(life, d) }
-	return consumer.Run(life, handle, client.Concurrency(handlers), client.BatchSize(taskBatch))
+	return consumer.Run(life, handle, client.Concurrency(w.handlers), client.BatchSize(taskBatch))
 }
 
 func (m *team) handle(life context.Context, d client.Delivery) error {
@@ -166,7 +188,7 @@ func (m *team) handle(life context.Context, d client.Delivery) error {
 	m.noteFirst(m.begun, d.ID)
 	length := rig.Between(random, time.Millisecond, oneOf(random, 5*time.Millisecond, 300*time.Millisecond))
 	if random.IntN(3) == 0 {
-		length = rig.Between(random, 900*time.Millisecond, oneOf(random, 1200*time.Millisecond, 3*time.Second))
+		length = rig.Between(random, time.Second, oneOf(random, 1100*time.Millisecond, 1300*time.Millisecond, 3*time.Second))
 	}
 	if !sleep.For(life, length) {
 		return life.Err()
@@ -189,7 +211,7 @@ func (m *team) noteFirst(times map[uint64]time.Time, position uint64) {
 }
 
 func (m *team) follow(ctx context.Context) {
-	log, err := m.connect(ctx)
+	log, err := m.connect(ctx, worker{})
 	if err != nil {
 		m.fault(err)
 		return
@@ -232,7 +254,7 @@ func (m *team) drain(t *testing.T, c *cluster.Cluster) {
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer stop()
-	working.Go(func() { m.work(life, oncelog.DefaultLanes) })
+	working.Go(func() { m.work(life, worker{handlers: oncelog.DefaultLanes}) })
 	testenv.Eventually(t, func() bool {
 		state, err := c.Alive()[0].Client().ConsumerState(t.Context(), teamName)
 		return err == nil && state.Lag == 0

@@ -70,16 +70,11 @@ func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 	}
 }
 
-// Bookmarks, other sites, and the alerts and units of a released version link to its manual's sections. If you rename
-// or move one, leave <a id="old"></a> at its subject, or at a link to its new place.
+// The alerts, units and messages of a released version link to its manual's sections. If you rename or move one of these,
+// leave <a id="old"></a> at its subject, or at a link to its new place.
 func TestLinksToEarlierManualsStillWork(t *testing.T) {
 	t.Parallel()
-	lists, err := filepath.Glob("docs/testdata/anchors-*.txt") // each has the anchors that its release added
-	require.NoError(t, err)
-	var addresses []string
-	for _, list := range lists {
-		addresses = append(addresses, strings.Fields(textOf(t, list))...)
-	}
+	addresses := strings.Fields(textOf(t, "docs/testdata/anchors-released.txt"))
 	require.NotEmpty(t, addresses)
 	pages := make(map[string]map[string]string)
 	for _, address := range addresses {

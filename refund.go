@@ -8,13 +8,16 @@ import (
 // DefaultRefundTopic replaces an empty [Refund.To].
 const DefaultRefundTopic = "refund"
 
-// Refund takes back what a stored event has charged, and is safe to repeat. It publishes one event with the original's timestamp
-// and source. Each sum of a meter with the topic To loses exactly what the original has added to it, in the same group. Counts
-// and other functions see one more event. Plain meters with no other topic, or with the condition topic!=To, are left out.
+// Refund takes back what a stored event has charged, and is safe to repeat.
 //
-// If no event can do that, nothing is stored, and the error is an [ErrInvalid] that names the meter. It's an [ErrNoCharge]
-// or an [ErrNegativeCharge] if there is nothing to take back, an [ErrNotFound] if the original was never stored, and an
-// [ErrTrimmed] or an [ErrErased] if it's gone. The other errors are those of publishing, and of reading a meter.
+// It publishes one event to the topic To, with the original's timestamp and source. In each meter that counts To, the
+// original's group loses exactly what the original has added to its sums. Counts and other functions see one more event.
+// A refund ignores a meter without grants if that meter only counts To, or excludes it with the condition topic!=To.
+//
+// Besides the errors of publishing and of reading a meter, a refund can fail with these, and then stores nothing:
+//   - [ErrNotFound] if the original was never stored, and [ErrTrimmed] or [ErrErased] if it's gone.
+//   - [ErrNoCharge] or [ErrNegativeCharge] if there is nothing to take back.
+//   - [ErrInvalid] if no event can undo the charge. The error names the meter.
 type Refund struct {
 	// Key identifies the original.
 	Key

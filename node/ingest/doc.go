@@ -51,7 +51,7 @@
 //   - For a second after each check, the Sequencer gives small commands a track of their own, which follows the
 //     rules above. Large commands are then paced instead, unless the followers are far away: the state machine
 //     gets one entry at a time, and rests after each (pacing.go). So a check waits for about one large entry.
-//   - Pacing costs bulk about a quarter of its rate, so a node that gets checks rejects excess bulk sooner.
+//   - Pacing slows bulk down, so a node that gets checks rejects excess bulk sooner.
 //
 // These rules protect a slow state machine, which may have to read the disk for each new event:
 //   - Each node measures how fast it applies large entries. The limits above are in bytes, and shrink with that rate: a

@@ -9,10 +9,10 @@ import (
 
 const (
 	// pacedTime is how long large commands are paced after a check. It bridges the gaps in a steady flow of checks,
-	// while a lone check costs bulk only a quarter of a second. It's longer on a slow state machine (see timeToPace).
+	// while a lone check only slows bulk down briefly. It's longer on a slow state machine (see timeToPace).
 	pacedTime = time.Second
 	// The state machine rests for 1/restShare of an entry's work. A longer rest would let more checks through without a
-	// wait, but this one already costs bulk a quarter of its rate.
+	// wait, but bulk would pay for it.
 	restShare = 3
 	// The log stays free for at least 1/gapShare of an entry's time. On a busy CPU, the wait for the followers uses up
 	// the rest, and checks would then queue behind several entries. The gap is short, because bulk pays for it too.
@@ -23,8 +23,8 @@ const (
 	// maxSlowRest is how far that limit rises on a slow state machine. Without its full rest, a follower that is slightly
 	// slower would fall further and further behind, and so would its checks. With more, bulk would time out.
 	maxSlowRest = 500 * time.Millisecond
-	// neededRate is the part of its rate that bulk must reach before no more entries may overlap. Each further entry
-	// can delay a check, so it's just enough to leave about two thirds after the gap: 0.72 × 12/13.
+	// neededRate decides how many entries may overlap if they mostly wait for a disk or a link: just enough to keep the
+	// state machine busy for this share of the time. More would speed bulk up, but each further entry can delay a check.
 	neededRate = 0.72
 	// After an entry was alone in flight, others may overlap for overlapRounds times as long as it took. Only a lone
 	// entry shows whether the disk has recovered, but it slows bulk down, so such rounds must be rare.

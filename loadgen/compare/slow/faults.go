@@ -10,12 +10,14 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
@@ -50,7 +52,15 @@ var faults = []fault{
 		return c.drop(ctx, always, c.follower.port)
 	}},
 	{name: "election", title: "The leader is cut off, and a follower's syncs take 300 ms", cause: forceSlowVote, slowsFollower: true},
+	{name: "narrow", title: "All links carry only 1 Mbit/s", cause: func(ctx context.Context, c *cluster) error {
+		return c.narrowLinks(ctx, 400*time.Millisecond)
+	}},
+	{name: "overflow", title: "All links carry only 1 Mbit/s, and have short queues", cause: func(ctx context.Context, c *cluster) error {
+		return c.narrowLinks(ctx, 100*time.Millisecond)
+	}},
 }
+
+var allNodes = []int{1, 2, 3}
 
 var errNoEffect = errors.New("the fault had no effect")
 
@@ -58,12 +68,26 @@ func always(int) bool { return true }
 
 // drop drops some of the packets between the leader and the nodes with these ports.
 func (c *cluster) drop(ctx context.Context, drops func(size int) bool, ports ...int) error {
-	return c.damageLinks(ctx, &damage{node: c.leader.port, peers: ports, drops: drops})
+	return c.damageLinks(ctx, &damage{nodes: []int{c.leader.port}, peers: ports, drops: drops})
 }
 
 // delayLinks adds 100 ms to each round trip between n and the other nodes.
 func (c *cluster) delayLinks(ctx context.Context, n *node) error {
-	return c.damageLinks(ctx, &damage{node: n.port, peers: []int{1, 2, 3}, delay: 50 * time.Millisecond})
+	return c.damageLinks(ctx, &damage{nodes: []int{n.port}, peers: allNodes, delay: 50 * time.Millisecond})
+}
+
+// narrowLinks gives all links too little bandwidth for the load, so no other leader would do better. Each node of oncelog
+// also gets 20 linearizable reads a second.
+func (c *cluster) narrowLinks(ctx context.Context, maxQueue time.Duration) error {
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for _, n := range []*node{c.leader, c.follower, c.bystander} {
+		if log, ok := n.connection.(oncelogConnection); ok {
+			read := func(int, time.Time) { _, _ = log.Stats(ctx, oncelog.Linearizable) }
+			readers.Go(func() { atFixedTimes(ctx, 50*time.Millisecond, read) })
+		}
+	}
+	return c.damageLinks(ctx, &damage{nodes: allNodes, peers: allNodes, timePerByte: 8 * time.Microsecond, maxQueue: maxQueue})
 }
 
 // damageLinks waits until ctx ends, and checks the effect. The damage stays for the rest of the cluster's life.

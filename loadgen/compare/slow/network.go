@@ -33,17 +33,17 @@ type network struct {
 	// sent counts the packets with data from one port to another.
 	sent [portLimit][portLimit]atomic.Int64
 	// damage is nil until a fault begins.
-	damage atomic.Pointer[damage]
-	// delayed is in the order of the packets' due times, because they all have the same delay.
-	delayed chan delayedPacket
+	damage  atomic.Pointer[damage]
 	readers sync.WaitGroup
 }
 
-// damage is what happens to the packets between one node and some others, in both directions.
+// damage is what happens to the packets between some nodes and their peers, in both directions.
 type damage struct {
-	node  int
-	peers []int
-	delay time.Duration
+	nodes, peers []int
+	delay        time.Duration
+	// timePerByte limits the bandwidth of each link. Like a router, the switch drops a packet that would have to wait
+	// for longer than maxQueue.
+	timePerByte, maxQueue time.Duration
 	// drops may be nil.
 	drops func(size int) bool
 	// hits counts the packets that were delayed or dropped.
@@ -51,19 +51,34 @@ type damage struct {
 }
 
 func (d *damage) covers(from, to int) bool {
-	return from == d.node && slices.Contains(d.peers, to) || to == d.node && slices.Contains(d.peers, from)
+	leads := func(node, peer int) bool { return slices.Contains(d.nodes, node) && slices.Contains(d.peers, peer) }
+	return leads(from, to) || leads(to, from)
+}
+
+// link has the delayed packets from one port to another, in the order of their due times.
+type link struct {
+	delayed chan delayedPacket
+	// freeAt is when the link has sent them all.
+	freeAt time.Time
+}
+
+// send delays a packet, or drops it if the queue is full.
+func (l *link) send(packet []byte, d *damage) {
+	wait := max(time.Until(l.freeAt), 0)
+	if wait > d.maxQueue {
+		return
+	}
+	l.freeAt = time.Now().Add(wait + time.Duration(len(packet))*d.timePerByte)
+	l.delayed <- delayedPacket{l.freeAt.Add(d.delay), slices.Clone(packet)}
 }
 
 type delayedPacket struct {
 	due  time.Time
-	to   int
 	data []byte
 }
 
 // open creates a host and a device for each port. Call close afterwards, even if open fails.
 func (n *network) open(ctx context.Context) error {
-	n.delayed = make(chan delayedPacket, 10_000)
-	go n.deliverDelayed()
 	for port := 1; port < portLimit; port++ {
 		if err := n.plugIn(ctx, port); err != nil {
 			return err
@@ -95,6 +110,12 @@ func (n *network) forward(from int) {
 	const headerSize, version, destination = 20, 4, 19
 	// Acknowledgments, and the keep-alives of idle connections, have at most this size.
 	const bareSize = 80
+	var links [portLimit]link
+	for to := range links {
+		links[to].delayed = make(chan delayedPacket, 10_000)
+		defer close(links[to].delayed)
+		go n.deliverDelayed(to, links[to].delayed)
+	}
 	buffer := make([]byte, 1<<16)
 	for {
 		size, err := n.tuns[from].Read(buffer)
@@ -113,19 +134,19 @@ func (n *network) forward(from int) {
 			n.deliver(to, buffer[:size])
 		case d.drops != nil && d.drops(size):
 			d.hits.Add(1)
-		case d.delay > 0:
+		case d.delay > 0 || d.timePerByte > 0:
 			d.hits.Add(1)
-			n.delayed <- delayedPacket{time.Now().Add(d.delay), to, slices.Clone(buffer[:size])}
+			links[to].send(buffer[:size], d)
 		default:
 			n.deliver(to, buffer[:size])
 		}
 	}
 }
 
-func (n *network) deliverDelayed() {
-	for p := range n.delayed {
+func (n *network) deliverDelayed(to int, delayed <-chan delayedPacket) {
+	for p := range delayed {
 		time.Sleep(time.Until(p.due))
-		n.deliver(p.to, p.data)
+		n.deliver(to, p.data)
 	}
 }
 
@@ -143,5 +164,4 @@ func (n *network) close() {
 		}
 	}
 	n.readers.Wait()
-	close(n.delayed)
 }

@@ -43,6 +43,27 @@ func TestWorkersOfTwoVersionsFormOneTeam(t *testing.T) {
 	}
 }
 
+// A worker gives lanes back, and the cluster then goes back to 0.11.0, one node at a time. That release also replays these
+// entries in a restore.
+func TestGoingBackAfterSlowJobsAndViews(t *testing.T) {
+	t.Parallel()
+	this, earlier, place := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
+	c := startBackedUp(t, this, t.TempDir(), place, 3)
+	transport := new(http.Transport)
+	t.Cleanup(transport.CloseIdleConnections)
+	q := newJobQueue(t, c, transport, oncelog.ConsumerSettings{})
+	q.mayLoseClaims = true
+	workInMixedTeam(t, q, earlier)
+	for _, n := range c.Nodes() {
+		requireViewOfJobs(t, q, true)
+		restartWith(t, c, earlier, n)
+		require.NoError(t, c.Check(t.Context()), "the digests after %s has gone back", n)
+	}
+	require.Zero(t, q.state().Lag)
+	requireSameVerdict(t, c, this, earlier)
+	requireSameRestore(t, c, place, this, earlier)
+}
+
 // requireViewOfJobs requires that a view works as soon as one node is upgraded, and names the upgrade before that.
 func requireViewOfJobs(t *testing.T, q *jobQueue, isUpgraded bool) {
 	t.Helper()

@@ -398,7 +398,7 @@ func (s *Server) awaitEvents(
 			return q, err
 		}
 	}
-	before := cmp.Or(q.Before, math.MaxUint64)
+	before, searching := cmp.Or(q.Before, math.MaxUint64), time.Now()
 	for {
 		end := min(newest, before-1, q.After+min(newest-q.After, stride))
 		q.Before = end + 1
@@ -412,6 +412,12 @@ func (s *Server) awaitEvents(
 			end = min(end, reached.ID)
 		} else if err != nil {
 			return q, err
+		}
+		// A long search is a wait as well.
+		if first > 0 && time.Since(searching) >= confirmedFor {
+			if _, err := s.position(ctx, c); err != nil {
+				return q, err
+			}
 		}
 		q.After = end
 		if first > 0 {
@@ -437,7 +443,7 @@ func (s *Server) awaitEvents(
 					return q, err
 				}
 			}
-			newest = max(newest, last)
+			newest, searching = max(newest, last), time.Now()
 		}
 	}
 }

@@ -125,6 +125,17 @@ func TestWaitIsLinearizableAfterCatchingUp(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
 }
 
+// And while a long search runs.
+func TestWaitIsLinearizableAfterALongSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog).fill(1, `{}`)
+		log.slow = 2 * time.Second
+		time.AfterFunc(time.Second, func() { log.noQuorum.Store(true) })
+		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
+	})
+}
+
 // A reader of new events learns its starting position, even if there are no new events yet, and
 // then misses none.
 func TestOnlyNewEvents(t *testing.T) {

@@ -265,15 +265,42 @@ func TestASmallRequestIsOnlyRejectedIfAPromiseWouldOutlastIt(t *testing.T) {
 
 func TestASmallRequestBehindAPromiseLearnsOfAFullDisk(t *testing.T) {
 	t.Parallel()
+	for _, stall := range []time.Duration{0, time.Second} { // after a stall, the state machine seems slow
+		synctest.Test(t, func(t *testing.T) {
+			c := startSim(t, slowApply)
+			defer c.stop()
+			if stall > 0 {
+				c.stallOneWrite(stall)
+			}
+			c.isFull.Store(true)
+			defer c.isFull.Store(false)
+			promised, _ := c.newRequest(bulk, requestTimeout)
+			require.NoError(t, c.nodes[0].Promise(promised))
+			small, _ := c.newRequest(check, requestTimeout)
+			_, err := send(c.nodes[0], small)
+			require.ErrorIs(t, err, oncelog.ErrDiskFull)
+		})
+	}
+}
+
+func TestASmallRequestBehindAPromiseOutlastsALongElection(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startSim(t, slowApply)
 		defer c.stop()
-		c.isFull.Store(true)
+		c.stallOneWrite(time.Second)
+		c.term.Load().sequencer.Close()
+		time.AfterFunc(requestTimeout*7/10, c.elect)
 		promised, _ := c.newRequest(bulk, requestTimeout)
 		require.NoError(t, c.nodes[0].Promise(promised))
 		small, _ := c.newRequest(check, requestTimeout)
 		_, err := send(c.nodes[0], small)
-		require.ErrorIs(t, err, oncelog.ErrDiskFull)
-		c.isFull.Store(false)
+		require.NoError(t, err)
 	})
+}
+
+// stallOneWrite lets the first node's only measurement be a bad one.
+func (c *simCluster) stallOneWrite(stall time.Duration) {
+	c.stall.Store(int64(stall))
+	c.publish(c.nodes[0], bulk, new(tally), time.Now())
 }

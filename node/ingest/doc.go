@@ -59,8 +59,8 @@
 //   - Until that rate is known, only the first large requests go to the leader. The others wait for their result, and are
 //     then accepted or rejected (trial.go). So are small requests behind promises. This costs the first burst after an
 //     idle time a commit or two, even on a fast state machine.
-//   - A node only rejects requests because of that rate once it has timed two writes, and one of its own batches. If the
-//     state machine is merely busy, a burst of up to 4 MiB may wait for half of its time.
+//   - A node only rejects a request because of that rate once it has timed two writes and one of its own batches, or once
+//     the request has waited for half of its time. If the state machine is merely busy, a burst of up to 4 MiB may wait that long.
 //
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request

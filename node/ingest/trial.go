@@ -59,13 +59,15 @@ func (p *Proposer) reserveDuringTrial(pieces []*Piece) (waits bool, err error) {
 
 // isInTrial reports whether further large requests must wait for a measurement. The caller must hold mu.
 func (p *Proposer) isInTrial(now time.Time) bool {
-	// Batches that are being retried may never have a result.
-	isStuck := p.large.batches > 0 && p.large.carried == 0
-	if p.isMeasured(now) || isStuck {
+	if p.isMeasured(now) || p.isStuck() {
 		return false
 	}
 	return p.large.pending-p.undecided > p.leastRate(now).bytesIn(lightTime, p.large.limit)
 }
+
+// isStuck reports whether all large batches in flight are being retried. They then wait for a leader or for disk space,
+// not for the state machine, and may never have a result. The caller must hold mu.
+func (p *Proposer) isStuck() bool { return p.large.batches > 0 && p.large.carried == 0 }
 
 // seemsSlow reports whether the state machine is slow, even if only one write has shown that. The caller must hold mu.
 func (p *Proposer) seemsSlow(now time.Time) bool {
@@ -108,7 +110,7 @@ func (p *Proposer) decideAfterTrial(pieces []*Piece, isOver bool) (isDecided boo
 func (p *Proposer) decideBehindPromises(pieces []*Piece, isOver bool, now time.Time) (isDecided bool, err error) {
 	size, deadline := sizeOf(pieces), pieces[0].deadline
 	switch {
-	case !p.small.isBehindPromise(pieces[0]):
+	case !p.small.isBehindPromise(pieces[0]), p.isStuck():
 		return true, nil
 	case !p.seemsSlow(now):
 		return isOver || !p.isInTrial(now), nil

@@ -98,17 +98,28 @@ func (w *jobWorker) serve(ctx context.Context, job history.Operation) {
 	}
 }
 
-// work takes some time, and may renew or raise the hold. A few jobs outlast a short TTL, or a fault.
+// work takes some time, and may renew or raise the hold, or compete with it. A few jobs outlast a short TTL, or a fault.
 func (w *jobWorker) work(ctx context.Context, hold history.Operation) {
 	longest := spendingRound / 3
 	if w.random.IntN(6) == 0 {
 		longest = 4 * time.Second
 	}
 	sleep.For(ctx, rig.Between(w.random, 0, longest))
-	if w.random.IntN(3) == 0 {
+	switch w.random.IntN(3) {
+	case 0:
 		hold.Amount = max(0, hold.Amount-2+w.random.IntN(7))
 		w.isGranted(ctx, hold)
+	case 1:
+		w.compete(ctx, hold)
 	}
+}
+
+// compete publishes another event in the row of a hold. It needs about as much room as the hold leaves, because a limit
+// most easily goes wrong at its edge.
+func (w *jobWorker) compete(ctx context.Context, hold history.Operation) {
+	rival := history.Operation{Key: oncelog.Key{Topic: rig.UsageTopic, EventID: "rival-" + hold.Holder}, Payload: otherPayload}
+	rival.Row, rival.Amount, rival.Limit = hold.Row, max(1, hold.Limit-hold.Amount+w.random.IntN(3)), hold.Limit
+	w.insist(ctx, func() bool { return w.attempt(ctx, []history.Operation{rival}) })
 }
 
 // insist repeats a request until its outcome is known, or ctx ends. It also ignores one response in ten, as

@@ -217,9 +217,9 @@ func (s *simulation) reset(n *cluster.Node) {
 
 // keepResetting breaks a node's connections so often that even a rare request is hit between its effect and its response.
 func (s *simulation) keepResetting(n *cluster.Node) {
-	s.nodes.Delay(n, 10*time.Millisecond)
+	s.nodes.Delay(n, oneOf(s.random, 10*time.Millisecond, 40*time.Millisecond))
 	s.unhealthy[n] = true
-	for range 10 {
+	for range oneOf(s.random, 10, 20) {
 		s.pause(200 * time.Millisecond)
 		s.reset(n)
 	}

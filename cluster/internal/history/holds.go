@@ -175,10 +175,22 @@ func (r *Row) checkHeld(o Operation) string {
 		return fmt.Sprintf("the held sum isn't between %d and %d", least, most)
 	case o.Outcome == Granted && left < 0 && o.Amount > 0 && !mayRepeat:
 		return "a hold is granted although it doesn't fit"
-	case o.Outcome == NoRoom && o.fits(o.Total+o.Held):
+	case o.Outcome == NoRoom && r.increaseOf(o).fits(o.Total+o.Held):
 		return "a hold is refused although it fits"
 	}
 	return ""
+}
+
+// increaseOf returns the most room that a hold can have needed. What its holder surely had is already part of the held sum.
+func (r *Row) increaseOf(o Operation) Spending {
+	increase := o.Spending
+	increase.Amount -= r.sumOfHolds(func(h *Operation, c *Charge) int {
+		if h.Key == o.Key && h.Holder == o.Holder && h.isSurelyOpen(o.Call, o.Back, c) {
+			return h.Amount
+		}
+		return 0
+	})
+	return increase
 }
 
 // sumOfHolds adds up the largest amount that a function returns for the holds of each key. Its charge is nil
@@ -198,11 +210,16 @@ func (r *Row) sumOfHolds(amountOf func(h *Operation, c *Charge) int) (sum int) {
 // surelyHeld returns what the row must have held all the time between two times.
 func (r *Row) surelyHeld(from, to time.Duration) int {
 	return r.sumOfHolds(func(h *Operation, c *Charge) int {
-		if h.Outcome == Granted && h.Back < from && to < h.until && (c == nil || to < c.sent) {
+		if h.isSurelyOpen(from, to, c) {
 			return h.Amount
 		}
 		return 0
 	})
+}
+
+// isSurelyOpen reports whether a hold must have been open all the time between two times.
+func (o *Operation) isSurelyOpen(from, to time.Duration, c *Charge) bool {
+	return o.Outcome == Granted && o.Back < from && to < o.until && (c == nil || to < c.sent)
 }
 
 // possiblyHeld returns the most that the row can have held at any moment between two times.

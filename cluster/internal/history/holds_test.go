@@ -46,8 +46,9 @@ func TestHistoriesWithHolds(t *testing.T) {
 		says string
 		ops  []Operation
 	}{
-		"the loser of a race": {"", []Operation{ann, holdBy("bob", 1, 3, taken, "a", 1)}},
-		"a hold is raised":    {"", []Operation{ann, holdBy("ann", 5, 6, granted, "a", 10).showingHeld(0, 10)}},
+		"the loser of a race":       {"", []Operation{ann, holdBy("bob", 1, 3, taken, "a", 1)}},
+		"a hold is raised":          {"", []Operation{ann, holdBy("ann", 5, 6, granted, "a", 10).showingHeld(0, 10)}},
+		"a raise exceeds the limit": {"", []Operation{ann, holdBy("ann", 5, 6, noRoom, "a", 11).showingHeld(0, 6)}},
 		"a release frees the key and the amount": {"", []Operation{
 			ann, releaseBy("ann", 5, 9, released, "a"), holdBy("bob", 6, 7, granted, "a", 10),
 		}},
@@ -95,10 +96,11 @@ func TestHistoriesWithHolds(t *testing.T) {
 		"a hold ignores an overrun": {"doesn't fit", []Operation{
 			ann, spend(5, 6, stored, "a", 1, 9, NoLimit), holdBy("bob", 7, 8, granted, "b", 2).showingHeld(9, 2),
 		}},
-		"refused at the limit":    {"although it fits", []Operation{ann, holdBy("bob", 5, 6, noRoom, "b", 4).showingHeld(0, 6)}},
-		"a hold is lost":          {"between 6 and 6", []Operation{ann, readTotal(5, 6, 0).showingHeld(0, 0)}},
-		"a hold adds to a total":  {"none of [0]", []Operation{ann, readTotal(5, 6, 6)}},
-		"a settlement stays held": {"between 0 and 0", []Operation{ann, settled, readTotal(7, 8, 4).showingHeld(4, 6)}},
+		"refused at the limit":             {"although it fits", []Operation{ann, holdBy("bob", 5, 6, noRoom, "b", 4).showingHeld(0, 6)}},
+		"a raise needs all its room again": {"although it fits", []Operation{ann, holdBy("ann", 5, 6, noRoom, "a", 10).showingHeld(0, 6)}},
+		"a hold is lost":                   {"between 6 and 6", []Operation{ann, readTotal(5, 6, 0).showingHeld(0, 0)}},
+		"a hold adds to a total":           {"none of [0]", []Operation{ann, readTotal(5, 6, 6)}},
+		"a settlement stays held":          {"between 0 and 0", []Operation{ann, settled, readTotal(7, 8, 4).showingHeld(4, 6)}},
 		"an event is refused for a released hold": {"although it fits", []Operation{
 			ann, releaseBy("ann", 5, 6, released, "a"), spend(7, 8, refused, "b", 0, 5, 10),
 		}},

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// CI doesn't run "make simulate-bugs", so nothing else would notice that a change has outdated a bug.
+// "make simulate-bugs" only runs at night, which is too late to learn that a change has outdated a bug.
 func TestEachBugStillFitsItsFile(t *testing.T) {
 	bugs, err := allBugs()
 	require.NoError(t, err)

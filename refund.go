@@ -14,7 +14,7 @@ const DefaultRefundTopic = "refund"
 // original's group loses exactly what the original has added to its sums. Counts and other functions see one more event.
 // A refund ignores a meter without grants if that meter only counts To, or excludes it with the condition topic!=To.
 //
-// Besides the errors of publishing and of reading a meter, a refund can fail with these, and then stores nothing:
+// A refund can fail like a publication or a meter's read. It can also fail with these errors, and then stores nothing:
 //   - [ErrNotFound] if the original was never stored, and [ErrTrimmed] or [ErrErased] if it's gone.
 //   - [ErrNoCharge] or [ErrNegativeCharge] if there is nothing to take back.
 //   - [ErrInvalid] if no event can undo the charge. The error names the meter.

@@ -55,7 +55,7 @@ func (o Options) startInProcess(s launch.Spec) (*nodeRun, error) {
 		case syscall.SIGTERM:
 			stop()
 		case crashSignal:
-			// A crash takes a moment, in which nobody must hear from the node.
+			// A crash takes a moment. Nobody must hear from the node during that time.
 			disconnect()
 			go n.Crash()
 		default:

@@ -20,7 +20,7 @@ import (
 )
 
 // BenchmarkViews loads a million orders into a view that counts them by their source. It then reads current views in turns:
-// of that log, and of one that has a tenth of its events. Both logs are on three nodes, and the views ask a follower.
+// of that log, and of a log with a tenth of its events. Both logs are on three nodes, and the views ask a follower.
 func BenchmarkViews(b *testing.B) {
 	events := benchSize(b, eventsVariable, 1_000_000) / (10 * batchEvents) * (10 * batchEvents)
 	small, large := followerWithOrders(b, events/10), followerWithOrders(b, events)

@@ -1,4 +1,4 @@
-// Package lostreply makes a node for tests store a request's events, and then withhold its response. It serves both
+// Package lostreply withholds the response to a request whose events a test node has stored. It serves both
 // "oncelog serve --temporary" and package clustertest.
 //
 // This package is part of the implementation. Tests should use package clustertest, or POST /test/lose-next-reply.

@@ -94,7 +94,7 @@ func (w *replyWriter) breakOff(r *http.Request, rules Rules) {
 	}
 }
 
-// reportLoss sends a status after which our clients don't retry. After a broken connection, they would.
+// reportLoss sends a status that our clients don't retry. They would retry after a broken connection.
 func reportLoss(w http.ResponseWriter) {
 	p := wire.Problem{
 		Status: http.StatusFailedDependency, Code: wire.CodeOutcomeUnknown, Outcome: wire.OutcomeUnknown,

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -185,7 +186,7 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 		if events == 0 && b.reason != nil {
 			last = b.reason // more useful than that the last attempt was cut off
 		}
-		return fmt.Errorf("%w, after %d attempts: %w", ended(ctx), max(b.attempts, 1), last)
+		return fmt.Errorf("%w, after %s: %w", ended(ctx), english.Count(max(b.attempts, 1), "attempt"), last)
 	}
 	c.log().DebugContext(ctx, "retrying a request", "attempts", b.attempts, "error", last)
 	c.resent.Add(1)

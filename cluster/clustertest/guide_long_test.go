@@ -3,6 +3,7 @@
 package clustertest_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,7 +36,7 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	version := regexp.MustCompile(`testify (v\S+)`).FindStringSubmatch(readFile(t, repository, "go.mod"))[1]
 	getClustertest = strings.Replace(getClustertest, "testify/require", "testify/require@"+version, 1)
 	// The new modules stay offline, so this fetches what they need, unless Go already has it.
-	runScript(t, repository, "go mod graph >/dev/null; go list -test -deps . ./httpapi/client ./docs/examples/embedded >/dev/null")
+	runScript(t, repository, "go mod graph; "+inWorkspace(t, ".")+"go list -test -deps . ./httpapi/client ./docs/examples/embedded")
 
 	t.Run("the client and a test", func(t *testing.T) {
 		m := newModule(t)
@@ -51,15 +52,18 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		m.write("trial_test.go", trialTest)
 		m.write("hold_test.go", holdTest)
 		m.write("faults_test.go", strings.Replace(readFile(t, ".", "synctest_test.go"), "clustertest_test", "billing", 1))
-		require.Equal(t, 5, strings.Count(m.run(getClustertest+"go test -vet=off -v"), "--- PASS"))
+		m.run(getClustertest)
+		require.Equal(t, 5, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
-		require.Contains(t, m.run("! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
+		require.Contains(t, m.compile(".", "! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})
 
 	// The shop's own test runs its replicas. With -help, it only checks the flags.
 	t.Run("the shop", func(t *testing.T) {
-		runShop := strings.TrimSpace(codeBlocks(embedding, "sh")[0])
-		require.Contains(t, newModule(t).run("i=1; "+runShop+" -help"), "-gossip")
+		getShop, runShop, _ := strings.Cut(strings.TrimSpace(codeBlocks(embedding, "sh")[0]), "\n")
+		m := newModule(t)
+		m.run(getShop)
+		require.Contains(t, m.compile("github.com/oncelog/oncelog/docs/examples/embedded", "i=1; "+runShop+" -help"), "-gossip")
 	})
 
 	t.Run("an embedded cluster", func(t *testing.T) {
@@ -75,8 +79,8 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 				// orders: 1
 				// <nil>
 			}`)
-		output := m.run("go get github.com/oncelog/oncelog/cluster/clustertest; go test -vet=off -v")
-		require.Equal(t, 2, strings.Count(output, "--- PASS"))
+		m.run("go get github.com/oncelog/oncelog/cluster/clustertest")
+		require.Equal(t, 2, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 	})
 }
 
@@ -96,15 +100,16 @@ const embeddingImports = `package poll
 
 // module is a user's module, which gets oncelog from this repository and its dependencies from Go's cache.
 type module struct {
-	t   *testing.T
-	dir string
+	t *testing.T
+	// dir has the module, and root this repository.
+	dir, root string
 }
 
 func newModule(t *testing.T) module {
 	t.Helper()
 	root, err := filepath.Abs(repository)
 	require.NoError(t, err)
-	m := module{t, t.TempDir()}
+	m := module{t, t.TempDir(), root}
 	m.run("go mod init example.com/billing")
 	m.write("go.mod", readFile(t, m.dir, "go.mod")+`replace github.com/oncelog/oncelog => "`+root+`"`)
 	return m
@@ -118,6 +123,19 @@ func (m module) write(name, text string) {
 func (m module) run(script string) string {
 	m.t.Helper()
 	return runScript(m.t, m.dir, "export GOPROXY=off GOSUMDB=off; "+script)
+}
+
+// compile runs a script that compiles a package, whose imports the module must provide. With -trimpath, Go would compile
+// oncelog again as a dependency. So the script runs in a workspace, where Go reuses this repository's packages.
+func (m module) compile(pkg, script string) string {
+	m.t.Helper()
+	m.run("go list -deps " + pkg + "; go list -test -deps ./...")
+	return m.run(inWorkspace(m.t, m.root) + "go work use .; " + script)
+}
+
+// inWorkspace returns the start of a script that runs in a new workspace with one module.
+func inWorkspace(t *testing.T, module string) string {
+	return fmt.Sprintf("export GOWORK=%q; go work init %q; ", filepath.Join(t.TempDir(), "go.work"), module)
 }
 
 // runScript returns the output of a shell script, which must succeed.

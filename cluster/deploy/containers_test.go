@@ -29,6 +29,7 @@ import (
 // see an error.
 func TestClusterInContainers(t *testing.T) {
 	p := newProject(t)
+	t.Parallel() // no other parallel test may build an image, because they would share bin/image
 	require.Regexp(t, `GOOD: \d+ checks on 3 nodes`, p.run("./containers", "up"))
 	p.requireUnique(14_000)
 

@@ -22,6 +22,7 @@ import (
 // for the others must pass its liveness probe, or Kubernetes would keep restarting it.
 func TestKubernetesInContainers(t *testing.T) {
 	k := newKubernetes(t)
+	t.Parallel() // only now that it has its image and its subnet
 	k.start(0)
 	k.await(0, k.container.StartupProbe)
 	require.True(t, k.passes(0, k.container.LivenessProbe))
@@ -55,8 +56,8 @@ func TestKubernetesInContainers(t *testing.T) {
 		}, time.Minute, 100*time.Millisecond, "the new node has the old one's place")
 	})
 
+	k.stop(0, 1, 2)
 	for pod := range k.targets {
-		k.stop(pod)
 		k.addresses[pod] += 20
 	}
 	for pod := range k.targets {
@@ -84,8 +85,8 @@ func requireRestoreJobWorks(k *kubernetes) {
 	piped, err := k.command(t.Context(), "docker", "run", "--rm", "--network", k.name, "--env", "ONCELOG_CLUSTER_SECRET", k.name,
 		"backup", "save", "-", "--targets", "https://oncelog-0.oncelog-nodes:8080").Output()
 	require.NoError(t, err)
+	k.stop(0, 1, 2)
 	for pod := range k.targets {
-		k.stop(pod)
 		k.run("docker", "volume", "rm", k.volumeName("data", pod))
 	}
 

@@ -212,12 +212,18 @@ func (k *kubernetes) volumeName(volume string, pod int) string {
 	return k.podName(pod) + "-" + volume
 }
 
-// stop stops a pod, which must exit cleanly within its grace period.
-func (k *kubernetes) stop(pod int) {
+// stop stops pods at the same time. Each must exit cleanly within its grace period.
+func (k *kubernetes) stop(pods ...int) {
 	k.t.Helper()
-	k.run("docker", "stop", k.podName(pod))
-	require.Equal(k.t, "0", k.run("docker", "inspect", "-f", "{{.State.ExitCode}}", k.podName(pod)), "killed after %d s", k.pod.TerminationGracePeriodSeconds)
-	k.run("docker", "rm", k.podName(pod))
+	stop := []string{"docker", "stop"}
+	for _, pod := range pods {
+		stop = append(stop, k.podName(pod))
+	}
+	k.run(stop...)
+	for _, pod := range pods {
+		require.Equal(k.t, "0", k.run("docker", "inspect", "-f", "{{.State.ExitCode}}", k.podName(pod)), "killed after %d s", k.pod.TerminationGracePeriodSeconds)
+		k.run("docker", "rm", k.podName(pod))
+	}
 }
 
 // passes reports whether a pod passes a probe. Like Kubernetes, it accepts any certificate.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,16 +57,22 @@ func newProject(t *testing.T) *project {
 	return p
 }
 
+// triedPorts keeps two projects from getting the same port.
+var triedPorts sync.Map
+
 // freePorts returns a free port for each node. Clients and the nodes of package cluster use higher
 // ports, so they don't take these before the containers do.
 func freePorts(t *testing.T) (ports []int) {
 	t.Helper()
 	const first, count = 10_000, 2_000
 	for len(ports) < len(nodes) {
-		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", first+rand.IntN(count)))
-		if err == nil {
-			ports = append(ports, l.Addr().(*net.TCPAddr).Port)
-			defer func() { require.NoError(t, l.Close()) }()
+		port := first + rand.IntN(count)
+		if _, isTaken := triedPorts.LoadOrStore(port, true); isTaken {
+			continue
+		}
+		if l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
+			ports = append(ports, port)
+			require.NoError(t, l.Close())
 		}
 	}
 	return ports

@@ -304,8 +304,9 @@ WITH_CGO = env CGO_ENABLED=$$([[ $$file = */duckdb/* ]] && echo 1 || echo 0)
 modules-build: IN_EACH = $(WITH_CGO) $(WITH_INVARIANTS) go list -pgo=off -test -deps -export ./... >/dev/null
 modules-test: IN_EACH = $(WITH_CGO) $(GO_TEST) -count=1 ./...
 modules-lint: IN_EACH = go mod tidy -diff && $(subst go run,go run -exec "$(WITH_CGO)",$(GOLANGCI_LINT)) run ./...
+modules-test: FIRST = $(WITH_PROGRAM)
 modules-build modules-test modules-lint:
-	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do \
+	@set -e; $(FIRST) for file in $$(find . -mindepth 2 -name go.mod); do \
 		echo "== $$(dirname $$file)"; \
 		(cd $$(dirname $$file) && $(IN_EACH)); \
 	done

@@ -75,10 +75,7 @@ func BenchmarkColumns(b *testing.B) {
 	const six = "--columns=customer,model,status,input_tokens,output_tokens,usd"
 	const eight = six + ",user,latency_ms"
 	events, rounds := size(b, "ONCELOG_EVENTS", 10_000_000), size(b, "ONCELOG_ROUNDS", 5)
-	n := &node{program: os.Getenv("PROGRAM_UNDER_TEST"), dir: b.TempDir()}
-	if n.program == "" {
-		n.program = build(b)
-	}
+	n := &node{program: build(b), dir: b.TempDir()}
 	b.Chdir(b.TempDir())
 	n.start(b, six)
 	publishCalls(b, n, events, "calls.csv")

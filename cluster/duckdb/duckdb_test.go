@@ -153,9 +153,13 @@ func table(t testing.TB, text []byte) (rows []string) {
 	return rows
 }
 
-// build builds the program without cgo, as the other tests do, so that Go has already compiled it.
+// build returns the program that make has built for all tests. Without it, build leaves out cgo, as the other
+// tests do, so that Go has already compiled the packages.
 func build(t testing.TB) string {
 	t.Helper()
+	if program := os.Getenv("PROGRAM_UNDER_TEST"); program != "" {
+		return program
+	}
 	program := filepath.Join(t.TempDir(), "oncelog")
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/oncelog")
 	cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()

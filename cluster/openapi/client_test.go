@@ -22,7 +22,7 @@ func TestAGeneratedClientPublishesReadsTotalsAndHolds(t *testing.T) {
 	client := filepath.Join(module, "testdata", "client.go")
 	goTool(t, "tool", "oapi-codegen", "-generate", "types,client", "-package", "api", "-o", client, "../../httpapi/openapi.json")
 	t.Setenv("NODE_URL", startNode(t))
-	goTool(t, "test", "-C", module, "-count=1", "./testdata")
+	goTool(t, "test", "-C", module, "-vet=off", "-count=1", "./testdata")
 }
 
 func goTool(t *testing.T, args ...string) {
@@ -31,14 +31,22 @@ func goTool(t *testing.T, args ...string) {
 	require.NoError(t, err, "%s", said)
 }
 
-// startNode builds and starts a node, and returns its URL.
+// program returns the program that make has built for all tests, or builds it.
+func program(t *testing.T) string {
+	t.Helper()
+	if path := os.Getenv("PROGRAM_UNDER_TEST"); path != "" {
+		return path
+	}
+	path := filepath.Join(t.TempDir(), "oncelog")
+	goTool(t, "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", path, "./cmd/oncelog")
+	return path
+}
+
+// startNode starts a node, and returns its URL.
 func startNode(t *testing.T) string {
 	t.Helper()
 	const anyPort = "127.0.0.1:0"
-	dir := t.TempDir()
-	program := filepath.Join(dir, "oncelog")
-	goTool(t, "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/oncelog")
-	node := exec.CommandContext(t.Context(), program, "serve", "--data-dir", filepath.Join(dir, "data"),
+	node := exec.CommandContext(t.Context(), program(t), "serve", "--data-dir", filepath.Join(t.TempDir(), "data"),
 		"--http-addr", anyPort, "--raft-addr", anyPort, "--gossip-addr", anyPort)
 	output, err := node.StderrPipe()
 	require.NoError(t, err)

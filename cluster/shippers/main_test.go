@@ -36,14 +36,23 @@ func startNode(t *testing.T) *cluster.Node {
 func startProcesses(tb testing.TB) *cluster.Cluster {
 	tb.Helper()
 	nodetest.SkipShort(tb)
-	// nodetest.Program would build in this module, which lacks the program's dependencies.
-	program := filepath.Join(tb.TempDir(), "oncelog")
-	out, err := exec.CommandContext(tb.Context(), "go", "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/oncelog").CombinedOutput()
-	require.NoError(tb, err, "%s", out)
-	c, err := cluster.StartProcesses(tb.Context(), program, cluster.Options{Timeout: patience, Dir: tb.TempDir()})
+	c, err := cluster.StartProcesses(tb.Context(), program(tb), cluster.Options{Timeout: patience, Dir: tb.TempDir()})
 	require.NoError(tb, err)
 	nodetest.CloseLater(tb, c)
 	return c
+}
+
+// program returns the program that make has built for all tests, or builds it. nodetest.Program would build in this
+// module, which lacks the program's dependencies.
+func program(tb testing.TB) string {
+	tb.Helper()
+	if path := os.Getenv("PROGRAM_UNDER_TEST"); path != "" {
+		return path
+	}
+	path := filepath.Join(tb.TempDir(), "oncelog")
+	out, err := exec.CommandContext(tb.Context(), "go", "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", path, "./cmd/oncelog").CombinedOutput()
+	require.NoError(tb, err, "%s", out)
+	return path
 }
 
 // manual returns the first code block in a section of the page "Logs", with the addresses of nodes

@@ -70,7 +70,7 @@ func TestBalances(t *testing.T) {
 	_, err = db.Exec(ctx, string(schema)+journal)
 	require.NoError(t, err)
 	programs := t.TempDir()
-	out, err := exec.CommandContext(ctx, "go", "build", "-pgo=off", "-o", programs, ".", "../../../cmd/oncelog").CombinedOutput()
+	out, err := exec.CommandContext(ctx, "go", "build", "-pgo=off", "-ldflags=-s -w", "-o", programs, ".", "../../../cmd/oncelog").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	nodes, err := cluster.StartProcesses(ctx, filepath.Join(programs, "oncelog"), cluster.Options{Timeout: 2 * time.Minute, Dir: t.TempDir()})
 	require.NoError(t, err)

@@ -49,6 +49,7 @@ func aggregate(t anyT, s *Store, a oncelog.Aggregation, mergesOften bool) aggreg
 	}
 	require.NoError(t, err)
 	fold := &watchedFold{Fold: result.NewFold(), isFull: mergesOften}
+	defer fold.Close()
 	worker := scan.NewWorker(fold)
 	worker.UseColumns(fold)
 	defer worker.Close()

@@ -29,6 +29,7 @@ func TestFiveYears(t *testing.T) {
 		"invoices stay":   {Topic: "invoice", Forever: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { liveFiveYears(t, invoices) })
 		})
 	}

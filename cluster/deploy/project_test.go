@@ -87,7 +87,8 @@ func (p *project) remove() {
 	}
 	out, err := p.command(ctx, "./containers", "compose", "down", "--volumes", "--timeout", "1").CombinedOutput()
 	require.NoError(p.t, err, "%s", out)
-	images, err := p.command(ctx, "docker", "image", "ls", "--quiet", p.name).Output()
+	// Only the tags are the project's own. Another project's image may have the same id.
+	images, err := p.command(ctx, "docker", "image", "ls", "--format", "{{.Repository}}:{{.Tag}}", p.name).Output()
 	require.NoError(p.t, err)
 	for _, image := range strings.Fields(string(images)) {
 		out, err := p.command(ctx, "docker", "image", "rm", "--force", image).CombinedOutput()

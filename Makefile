@@ -242,7 +242,7 @@ saturate: ## no election in MINUTES (5) of more load than the machine can take, 
 	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
 .PHONY: packages-earlier
-packages-earlier: ## the scenarios and examples of 0.4.0 to 0.11.0 with today's packages; some with ONLY=Hold
+packages-earlier: ## the scenarios and examples of 0.4.0 to 0.12.0 with today's packages; some with ONLY=Hold
 	cluster/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
 	cluster/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
 	cluster/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
@@ -251,6 +251,7 @@ packages-earlier: ## the scenarios and examples of 0.4.0 to 0.11.0 with today's 
 	cluster/packages/earlier 53b1083414478c5612f84405dcfb56cbc4cbbdc3 -run '$(ONLY)'
 	cluster/packages/earlier b57fce598dcc64f28da18b751ebbed469f2ba7e6 -run '$(ONLY)'
 	cluster/packages/earlier 01d8ed759e5b4965a8351c8ef1842378de1d1399 -run '$(ONLY)'
+	cluster/packages/earlier 091605f216335f79860c97ff52b769d8babe3320 -run '$(ONLY)'
 
 .PHONY: uploads
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy

@@ -29,7 +29,7 @@ func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
 	for _, earlier := range []releases.Release{
 		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
-		releases.BeforeRefunds, releases.Last,
+		releases.BeforeRefunds, releases.BeforeViews, releases.Last,
 	} {
 		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
 	}
@@ -69,7 +69,8 @@ func requireSharedPlace(t *testing.T, released string) {
 func TestEarlierReleasesSeeThatARestoreWasCalledOff(t *testing.T) {
 	t.Parallel()
 	for _, earlier := range []releases.Release{
-		releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.BeforeRefunds, releases.Last,
+		releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.BeforeRefunds,
+		releases.BeforeViews, releases.Last,
 	} {
 		t.Run(earlier.Version, func(t *testing.T) { requireCallOffIsSeen(t, earlier.Build(t)) })
 	}

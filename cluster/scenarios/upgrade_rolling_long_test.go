@@ -46,7 +46,8 @@ func TestRollingUpgrade(t *testing.T) {
 		"the version before balances": releases.BeforeBalances, "the version before statements": releases.BeforeStatements,
 		"the version before Parquet": releases.BeforeParquet, "the version before the journal": releases.BeforeJournal,
 		"the version before thresholds": releases.BeforeThresholds, "the version before changes of meters": releases.BeforeChanges,
-		"the version before refunds": releases.BeforeRefunds, "the last release": releases.Last,
+		"the version before refunds": releases.BeforeRefunds, "the version before views": releases.BeforeViews,
+		"the last release": releases.Last,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.Build(t)

@@ -24,11 +24,18 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// Workers of this version and of the last release form one team, with nodes of the last release, of both versions, and
+// Workers of this version and of an earlier release form one team, with nodes of that release, of both versions, and
 // of this one. Each time, a worker of this version is stuck in a job while the others continue.
 func TestWorkersOfTwoVersionsFormOneTeam(t *testing.T) {
 	t.Parallel()
-	this, earlier := nodetest.Program(t), releases.Last.Build(t)
+	for _, earlier := range []releases.Release{releases.BeforeViews, releases.Last} {
+		t.Run(earlier.Version, func(t *testing.T) { requireOneTeam(t, earlier) })
+	}
+}
+
+func requireOneTeam(t *testing.T, release releases.Release) {
+	t.Helper()
+	this, earlier := nodetest.Program(t), release.Build(t)
 	c := rig.Start(t, earlier, cluster.Options{})
 	transport := new(http.Transport)
 	t.Cleanup(transport.CloseIdleConnections)
@@ -39,15 +46,22 @@ func TestWorkersOfTwoVersionsFormOneTeam(t *testing.T) {
 			restartWith(t, c, this, n)
 		}
 		workInMixedTeam(t, q, earlier)
-		requireViewOfJobs(t, q, upgraded != nil)
+		requireViewOfJobs(t, q, upgraded != nil || release != releases.BeforeViews)
 	}
 }
 
-// A worker gives lanes back, and the cluster then goes back to 0.11.0, one node at a time. That release also replays these
-// entries in a restore.
+// A worker gives lanes back, and the cluster then goes back to an earlier release, one node at a time. That release also
+// replays these entries in a restore.
 func TestGoingBackAfterSlowJobsAndViews(t *testing.T) {
 	t.Parallel()
-	this, earlier, place := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
+	for _, earlier := range []releases.Release{releases.BeforeViews, releases.Last} {
+		t.Run(earlier.Version, func(t *testing.T) { requireWayBackAfterSlowJobs(t, earlier.Build(t)) })
+	}
+}
+
+func requireWayBackAfterSlowJobs(t *testing.T, earlier string) {
+	t.Helper()
+	this, place := nodetest.Program(t), t.TempDir()
 	c := startBackedUp(t, this, t.TempDir(), place, 3)
 	transport := new(http.Transport)
 	t.Cleanup(transport.CloseIdleConnections)
@@ -64,15 +78,15 @@ func TestGoingBackAfterSlowJobsAndViews(t *testing.T) {
 	requireSameRestore(t, c, place, this, earlier)
 }
 
-// requireViewOfJobs requires that a view works as soon as one node is upgraded, and names the upgrade before that.
-func requireViewOfJobs(t *testing.T, q *jobQueue, isUpgraded bool) {
+// requireViewOfJobs requires that a view works as soon as one node can serve it, and names the upgrade before that.
+func requireViewOfJobs(t *testing.T, q *jobQueue, isServed bool) {
 	t.Helper()
 	log, err := q.cluster.Client()
 	require.NoError(t, err)
 	defer log.Close()
 	view := client.NewView(log, oncelog.Query{}, func(count *int, _ oncelog.Record) { *count++ })
 	err = view.Read(t.Context(), func(count *int) { require.Equal(t, q.published, *count) })
-	if isUpgraded {
+	if isServed {
 		require.NoError(t, err)
 		return
 	}

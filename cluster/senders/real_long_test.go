@@ -121,7 +121,7 @@ func programFor(t *testing.T, selection string) string {
 	t.Helper()
 	for _, release := range []releases.Release{
 		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
-		releases.BeforeRefunds, releases.Last,
+		releases.BeforeRefunds, releases.BeforeViews, releases.Last,
 	} {
 		if release.Version == selection {
 			return release.Build(t)

@@ -47,8 +47,10 @@ var (
 	BeforeChanges = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
 	// BeforeRefunds can change a meter, but has no refunds, and ignores that a request is urgent.
 	BeforeRefunds = Release{"0.10.0", "b57fce598dcc64f28da18b751ebbed469f2ba7e6"}
+	// BeforeViews has refunds, but no views. Its workers have one claim at a time, and can't give lanes back.
+	BeforeViews = Release{"0.11.0", "01d8ed759e5b4965a8351c8ef1842378de1d1399"}
 	// Last is the only release that users may run next to this version.
-	Last = Release{"0.11.0", "01d8ed759e5b4965a8351c8ef1842378de1d1399"}
+	Last = Release{"0.12.0", "091605f216335f79860c97ff52b769d8babe3320"}
 )
 
 // Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"maps"
 
@@ -18,10 +17,9 @@ import (
 func (c *Consumer) RunDead(
 	ctx context.Context, handle func(context.Context, Delivery) error, options ...RunOption,
 ) error {
-	s := newRunSettings(options)
-	w := c.newWorker(cmp.Or(s.batch, s.leastBatch()))
+	w := c.newWorker()
 	w.letters = &letters{tried: make(map[uint64]bool)}
-	return newDispatcher(w, handle, s).run(ctx)
+	return newDispatcher(w, handle, newRunSettings(options)).run(ctx)
 }
 
 // letters records which dead letters a worker has tried.

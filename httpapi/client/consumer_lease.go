@@ -56,7 +56,8 @@ func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 	if len(a.Keep) > 0 && errors.Is(err, oncelog.ErrInvalid) {
 		// Nodes up to 0.11.0 reject the field. But an earlier attempt may have reached a newer node,
 		// so only a plain renewal shows that the claim still has its lanes.
-		plain := &oncelog.Ack{Claim: a.Claim, Events: a.Events, Failed: a.Failed}
+		c.markOldNode()
+		plain := &oncelog.Ack{Claim: a.Claim, Through: a.Through, Events: a.Events, Failed: a.Failed}
 		acked, err = c.consumer.client.ack(ctx, c.consumer.Name, plain, nil)
 	}
 	if err != nil {
@@ -109,11 +110,21 @@ func (c *Claim) progress() *oncelog.Ack {
 }
 
 // partialAck returns an ack with the events that are done or have failed so far. It frees the lanes
-// that have nothing left to do. It doesn't set Through, because there may be events up to that
-// position that this worker never got. The caller must hold mu.
+// that have nothing left to do. The caller must hold mu.
 func (c *Claim) partialAck() *oncelog.Ack {
 	done := slices.Concat(c.earlier, slices.Sorted(maps.Keys(c.done)))
-	return &oncelog.Ack{Claim: c.Number, Events: done, Failed: slices.Clone(c.unreported)}
+	return &oncelog.Ack{Claim: c.Number, Through: c.beforeOpen(), Events: done, Failed: slices.Clone(c.unreported)}
+}
+
+// beforeOpen returns the position before the first event that isn't known to be done, or 0 if there is none. It
+// lets the node notice if retention removes that event. The caller must hold mu.
+func (c *Claim) beforeOpen() uint64 {
+	for i := range c.Events {
+		if e := &c.Events[i]; !c.done[e.ID] {
+			return e.ID - 1
+		}
+	}
+	return 0
 }
 
 // hasOpenLane reports whether a lane other than these has events left. The caller must hold mu.
@@ -170,6 +181,20 @@ func (c *Claim) wasNotShrunk() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cannotShrink
+}
+
+// markOldNode records that a node doesn't know the request to give lanes back.
+func (c *Claim) markOldNode() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hasOldNode = true
+}
+
+// isStuckWithLanes reports whether the claim still has all its lanes because its node is too old to take any back.
+func (c *Claim) isStuckWithLanes() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cannotShrink && c.hasOldNode
 }
 
 // hold records when this worker had the claim and for how long, and whether the cluster rejects its

@@ -68,7 +68,7 @@ func TestRunGivesBackARetryThatArrivesNextToOtherEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryConsumer(1, 2)
-		m.isOlder = true
+		m.isOlder, m.maxAttempts = true, 5
 		time.AfterFunc(2*time.Second, func() { m.add(3) })
 		time.AfterFunc(6*time.Second, func() { m.add(4, 5) })
 		started := runFor(t, m, map[uint64]time.Duration{1: 5 * time.Second, 3: 2 * time.Second})

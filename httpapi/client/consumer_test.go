@@ -34,7 +34,9 @@ type memoryConsumer struct {
 	after  func(r *http.Request, body, answer string) error
 	// isOlder leaves out of the responses what nodes up to 0.11.0 don't report.
 	isOlder bool
-	// losesFailedEvents makes an ack with a failure report the end of its claim, as if that event had been erased.
+	// maxAttempts is the limit that the consumer reports, or 0 for none. It has no other effect.
+	maxAttempts int
+	// losesFailedEvents makes an ack with a failure report the end of its claim, as if retention had removed that event.
 	losesFailedEvents bool
 
 	mu     sync.Mutex
@@ -178,6 +180,7 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		m.topics = settings.Topics
 	}
 	settings.Lease = oncelog.DefaultLease
+	settings.MaxAttempts = cmp.Or(m.maxAttempts, oncelog.NoLimit)
 	return wire.AppendConsumer(nil, &oncelog.Consumer{Name: action, ConsumerSettings: settings, Selection: m.selection()})
 }
 
@@ -403,10 +406,10 @@ func TestRunRenewsTheLease(t *testing.T) {
 			return nil
 		}, client.Concurrency(1), client.BatchSize(3)))
 		require.Equal(t, []oncelog.Ack{
-			{Claim: 1, Events: []uint64{1}, Keep: []int{1}, Member: m.claims[2].Member},
-			{Claim: 2, Events: []uint64{1}},
-			{Claim: 2, Events: []uint64{1}},
-			{Claim: 2, Events: []uint64{1, 2}, Release: true},
+			{Claim: 1, Through: 1, Events: []uint64{1}, Keep: []int{1}, Member: m.claims[2].Member},
+			{Claim: 2, Through: 1, Events: []uint64{1}},
+			{Claim: 2, Through: 1, Events: []uint64{1}},
+			{Claim: 2, Through: 2, Events: []uint64{1, 2}, Release: true},
 		}, m.acks)
 		require.Equal(t, []uint64{3}, m.open())
 	})
@@ -554,7 +557,7 @@ func TestRunGivesBackWhatHasNotBegun(t *testing.T) {
 			return context.Cause(ctx)
 		}, client.Concurrency(2)))
 		require.Equal(t, []int{1}, m.acks[0].Keep, "the other lanes don't wait for event 1")
-		require.Equal(t, oncelog.Ack{Claim: 2, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
+		require.Equal(t, oncelog.Ack{Claim: 2, Through: 1, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
 		require.Equal(t, []uint64{2, 3, 4}, m.open())
 	})
 }

@@ -130,3 +130,17 @@ func TestAnIdleWorkerGetsNoGapForAnErasedEvent(t *testing.T) {
 	_, ids = l.claim(oncelog.ClaimRequest{})
 	require.Equal(t, []uint64{3}, ids)
 }
+
+func TestTheFailureOfAnErasedEventOnlyStopsItsOwnLane(t *testing.T) {
+	t.Parallel()
+	k := withThreeLanes(t, 0)
+	claimed := k.claimAs("m", 0)
+	k.erase(1)
+	failed := []oncelog.Failure{{ID: 1}}
+	require.Equal(t, 3, k.mustAck(oncelog.Ack{Claim: claimed.Claim, Events: []uint64{2, 5}, Failed: failed}).Left)
+	require.Empty(t, k.claimAs("other", 0).Events, "the claim still has the lanes of 3, 4 and 6")
+
+	// Through would include event 4, which the worker hasn't started.
+	require.Zero(t, k.mustAck(oncelog.Ack{Claim: claimed.Claim, Through: 6, Failed: failed}).Left)
+	require.Equal(t, []uint64{3, 4, 6}, positions(k.claimAs("other", 0)))
+}

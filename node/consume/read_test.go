@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,4 +111,24 @@ func TestALongReadLosesNoLease(t *testing.T) {
 	}
 	_, ids := k.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: ack.Claim, Through: 1}})
 	require.Equal(t, []uint64{2}, ids)
+}
+
+// A renewal that outlived its request could use the store after the node, or a test, has closed it.
+func TestARenewalEndsWithItsRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		k := newKeeper(t)
+		var isRenewing atomic.Bool
+		k.fake.ProposeFunc = func(ctx context.Context, _ ...raftfsm.Operation) (uint64, error) {
+			isRenewing.Store(true)
+			defer isRenewing.Store(false)
+			<-ctx.Done()
+			time.Sleep(time.Millisecond)
+			return 0, ctx.Err()
+		}
+		stop := k.renewDuring(t.Context(), "c", &oncelog.Ack{Claim: 1})
+		time.Sleep(2 * renewInterval)
+		require.True(t, isRenewing.Load())
+		stop()
+		require.False(t, isRenewing.Load())
+	})
 }

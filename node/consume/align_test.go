@@ -1,0 +1,66 @@
+package consume
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+// withSlowLane returns a keeper, and a claim for event 1 of the topic "a". Another worker has since finished the events 2
+// and 3 of the topic "b".
+func withSlowLane(t *testing.T) (*lonely, oncelog.Claimed) {
+	t.Helper()
+	k := newKeeper(t)
+	k.put(oncelog.ConsumerSettings{Key: "topic", Lanes: oncelog.MaxLanes})
+	k.publish("a")
+	slow := k.claimAs("slow", 0)
+	k.publish("b")
+	k.publish("b")
+	quick := k.claimAs("quick", 0)
+	k.mustAck(oncelog.Ack{Claim: quick.Claim, Through: quick.Through})
+	return k, slow
+}
+
+func TestTheLastAckMovesAllLanesPastTheSettledEvents(t *testing.T) {
+	t.Parallel()
+	k, slow := withSlowLane(t)
+	k.mustAck(oncelog.Ack{Claim: slow.Claim, Through: slow.Through})
+	k.publish("b")
+	k.trim("b")
+	require.Equal(t, []uint64{4}, positions(k.claimAs("next", 0)))
+}
+
+func TestALaneStaysBeforeARealGap(t *testing.T) {
+	t.Parallel()
+	k, slow := withSlowLane(t)
+	k.publish("a")
+	k.publish("a", "b")
+	quick := k.claimAs("quick", 0)
+	k.mustAck(oncelog.Ack{Claim: quick.Claim, Through: quick.Through})
+	k.trim("a")
+	k.mustAck(oncelog.Ack{Claim: slow.Claim, Through: slow.Through})
+	_, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "next"})
+	require.ErrorIs(t, err, oncelog.ErrTrimmed, "nobody has processed event 4")
+}
+
+// A lane that waits for a retry isn't part of any plan, so only the end of the last claim can move it.
+func TestARequestThatGetsNoEventsMovesAWaitingLane(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t)
+	k.put(oncelog.ConsumerSettings{Key: "topic", Lanes: oncelog.MaxLanes})
+	k.publish("b")
+	k.publish("a")
+	k.publish("b")
+	ack := &oncelog.Ack{Events: []uint64{1, 3}, Failed: []oncelog.Failure{{ID: 2, Retry: new(time.Hour)}}}
+	ack.Claim, _ = k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
+	require.Empty(t, ids)
+	k.trim("b")
+	k.clock += uint64(time.Hour.Milliseconds())
+	k.put(oncelog.ConsumerSettings{}) // The log's own time only advances with an entry.
+	_, ids = k.claim(oncelog.ClaimRequest{})
+	require.Equal(t, []uint64{2}, ids)
+}

@@ -1,0 +1,279 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+)
+
+// These are fixed scenes with real Go workers. TestWorkersKeepTheirBounds has random ones.
+
+// starts records when the jobs of a team have started.
+type starts struct {
+	mu  sync.Mutex
+	ids []uint64
+	at  []time.Time
+}
+
+// taking returns a handler that records each job, and takes as long as length says.
+func (s *starts) taking(length func(e client.Delivery) time.Duration) handler {
+	return func(_ context.Context, _ *teamWorker, e client.Delivery) error {
+		s.add(e.ID)
+		time.Sleep(length(e))
+		return nil
+	}
+}
+
+func (s *starts) add(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ids = append(s.ids, id)
+	s.at = append(s.at, time.Now())
+}
+
+// since returns the jobs that have started at a time or later.
+func (s *starts) since(t time.Time) []uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(s.at, t, time.Time.Compare)
+	return slices.Clone(s.ids[i:])
+}
+
+func always(d time.Duration) func(client.Delivery) time.Duration {
+	return func(client.Delivery) time.Duration { return d }
+}
+
+// inBubble runs a test in parallel to others, and on virtual time.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
+// Sixteen handlers do 80 jobs a second. A crash makes all events of a worker's claims suspect.
+func TestABusyWorkerHoldsAboutASecondOfWork(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{}, 4000, 1, 3*ms)
+		var claimed atomic.Int64
+		tm.onClaim = func(_ *teamWorker, c oncelog.Claimed) { claimed.Add(int64(len(c.Events))) }
+		var jobs starts
+		w := tm.start(jobs.taking(always(200 * ms)))
+		time.Sleep(20 * time.Second)
+		require.NoError(t, w.stop())
+		started := len(jobs.since(tm.begun))
+		require.Greater(t, started, 1500, "the handlers are busy")
+		require.Less(t, int(claimed.Load()), started*5/4, "most events start in their first claim")
+	})
+}
+
+func TestAnErasureOrASeekTakesEffectWithinTwoSeconds(t *testing.T) {
+	t.Parallel()
+	const events = 1000
+	for name, change := range map[string]func(*team){
+		"erasure": func(tm *team) {
+			var all []uint64
+			for id := range uint64(events) {
+				all = append(all, id+1)
+			}
+			tm.erase(all...)
+		},
+		"seek": func(tm *team) {
+			_, err := tm.SeekConsumer(tm.t.Context(), "c", oncelog.Newest)
+			require.NoError(tm.t, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := newTeam(t, oncelog.ConsumerSettings{Lanes: 1}, events, 1, 3*ms)
+				tm.mayLoseClaims = true
+				var jobs starts
+				// The first job is quick, so the next claim is far too large.
+				tm.start(jobs.taking(func(e client.Delivery) time.Duration { return min(time.Duration(e.ID-1)*time.Second, 300*ms) }),
+					client.Concurrency(1))
+				time.Sleep(100 * ms)
+				change(tm)
+				changed := time.Now()
+				time.Sleep(time.Minute)
+				require.NotEmpty(t, jobs.since(changed))
+				require.Empty(t, jobs.since(changed.Add(2*time.Second)))
+			})
+		})
+	}
+}
+
+func TestBatchSizeKeepsAClaimUntilItIsDone(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{}, 20, 1, 3*ms)
+		var claims atomic.Int64
+		tm.onClaim = func(*teamWorker, oncelog.Claimed) { claims.Add(1) }
+		var jobs starts
+		tm.start(jobs.taking(always(300*ms)), client.Concurrency(1), client.BatchSize(20))
+		time.Sleep(7 * time.Second)
+		require.Len(t, jobs.since(tm.begun), 20)
+		require.EqualValues(t, 1, claims.Load())
+	})
+}
+
+// One lane has fallen a minute behind, because of a slow job. A retry must not wait until it has caught up.
+func TestARetryComesBeforeALaneThatIsFarBehind(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{MaxAttempts: 5}, 7000, 1, 3*ms)
+		const failing = 5000
+		attempts := make(chan time.Time, 2)
+		tm.start(func(_ context.Context, _ *teamWorker, e client.Delivery) error {
+			if e.ID == 5 {
+				time.Sleep(time.Minute)
+			}
+			time.Sleep(200 * ms)
+			if e.ID != failing {
+				return nil
+			}
+			attempts <- time.Now()
+			if e.Attempt == 1 {
+				return errOnce
+			}
+			return nil
+		})
+		failed, retried := <-attempts, <-attempts
+		require.Greater(t, failed.Sub(tm.begun), time.Minute, "the slow job is over")
+		require.Less(t, retried.Sub(failed), 3500*ms)
+	})
+}
+
+func TestAFailureIsReportedBeforeItsClaimEnds(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{MaxAttempts: 5}, 100, 1, 3*ms)
+		tm.start(func(_ context.Context, _ *teamWorker, e client.Delivery) error {
+			switch e.ID {
+			case 1: // The next claim is large.
+				return nil
+			case 2:
+				return errOnce
+			}
+			time.Sleep(300 * ms)
+			return nil
+		}, client.Concurrency(1))
+		time.Sleep(100 * ms)
+		require.Equal(t, 1, tm.state().Failing)
+	})
+}
+
+// withKeys returns a team whose events have these sources, which are their keys.
+func withKeys(t *testing.T, sources ...string) *team {
+	t.Helper()
+	tm := newTeam(t, oncelog.ConsumerSettings{Key: "source", Lanes: oncelog.MaxLanes}, 0, 1, 3*ms)
+	tm.publish(sources...)
+	lanes, sorter := make(map[int]bool), newSorter(&tm.FSM.Consumers().Find("c").Settings)
+	for _, source := range sources {
+		lanes[sorter.lane(&oncelog.Record{Event: oncelog.Event{Source: source}})] = true
+	}
+	require.Len(t, lanes, len(slices.Compact(slices.Sorted(slices.Values(sources)))), "each key needs its own lane")
+	return tm
+}
+
+func TestTheFailureOfAnErasedJobLeavesTheOtherJobsAlone(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "erased", "other", "erased")
+		var jobs starts
+		w := tm.start(func(ctx context.Context, _ *teamWorker, e client.Delivery) error {
+			jobs.add(e.ID)
+			switch e.ID {
+			case 1:
+				tm.erase(1)
+				return errors.New("there is no such customer")
+			case 2:
+				sleep.For(ctx, 5*time.Second)
+			}
+			return ctx.Err()
+		})
+		time.Sleep(6 * time.Second)
+		require.ElementsMatch(t, []uint64{1, 2, 3}, jobs.since(tm.begun))
+		require.Zero(t, tm.state().Lag)
+		require.NoError(t, w.stop())
+	})
+}
+
+// The other lanes move ahead during the slow job. Retention then removes their events.
+func TestAWorkerThatWasStoppedDuringASlowJobReturnsToNoGap(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "slow", "quick")
+		var jobs starts
+		handle := jobs.taking(func(e client.Delivery) time.Duration { return map[uint64]time.Duration{1: time.Minute}[e.ID] })
+		w := tm.start(handle)
+		time.Sleep(time.Second)
+		for range 3 {
+			tm.publish("quick")
+		}
+		time.Sleep(30 * time.Second)
+		require.NoError(t, w.stop())
+		tm.publish("quick")
+		tm.trim("quick")
+
+		w = tm.start(handle)
+		time.Sleep(time.Second)
+		require.NoError(t, w.stop())
+		require.ElementsMatch(t, []uint64{1, 2, 3, 4, 5, 6}, jobs.since(tm.begun))
+	})
+}
+
+// The worker gives event 3 back, and the node can no longer read it.
+func TestAnEventThatRetentionRemovesFromAClaimIsNotSkippedSilently(t *testing.T) {
+	t.Parallel()
+	for name, removal := range map[string]time.Duration{"before the claim shrinks": 500 * ms, "after that": 3 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := withKeys(t, "b", "a")
+				tm.publish("a")
+				tm.publish("b", "b")
+				tm.publish("a")
+				var isFinished atomic.Bool
+				w := tm.start(func(ctx context.Context, _ *teamWorker, e client.Delivery) error {
+					switch e.ID {
+					case 2:
+						isFinished.Store(sleep.For(ctx, 25*time.Second))
+					case 4:
+						time.Sleep(1500 * ms)
+					}
+					return nil
+				}, client.Concurrency(2))
+				time.Sleep(removal)
+				tm.trim("a")
+				time.Sleep(time.Minute)
+				require.True(t, isFinished.Load(), "the running job keeps its claim")
+				require.ErrorIs(t, w.stop(), oncelog.ErrTrimmed)
+			})
+		})
+	}
+}
+
+func TestAnInterruptedJobGoesBackWhileAnotherOneFinishes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "interrupted", "stubborn")
+		w := tm.start(func(_ context.Context, w *teamWorker, e client.Delivery) error {
+			if e.ID == 2 {
+				time.Sleep(time.Minute)
+				return nil
+			}
+			sleep.For(w.ctx, time.Hour)
+			return w.ctx.Err()
+		})
+		time.Sleep(100 * ms)
+		w.cancel()
+		time.Sleep(100 * ms)
+		got := tm.claimAs("next", 0)
+		require.Equal(t, []uint64{1}, positions(got))
+		require.Equal(t, 1, got.Events[0].Attempt)
+		require.False(t, got.Events[0].Redelivered)
+	})
+}

@@ -8,9 +8,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -231,5 +233,29 @@ func TestAttemptsWithoutALimit(t *testing.T) {
 		e.Attempt = c.attempt
 		w.sayFailed(e, c.err)
 		require.Equal(t, c.says, said.String())
+	}
+}
+
+// systemd sends SIGTERM to all processes of a service, and a command can die before its worker notices the signal.
+func TestAFailedCommandWaitsForTheWorkersOwnSignal(t *testing.T) {
+	t.Parallel()
+	for script, patience := range map[string]time.Duration{
+		`kill -TERM $$`: time.Second, `exit 143`: time.Second, `exit 130`: time.Second,
+		`trap 'exit 1' TERM; kill -TERM $$`: 20 * time.Millisecond, `kill -KILL $$`: 20 * time.Millisecond,
+	} {
+		w, _, _ := newWorker(script)
+		signals := make(chan struct{}, 1)
+		signals <- struct{}{}
+		w.stopping = signals
+		require.Error(t, w.execute(t.Context(), clitest.Delivery()))
+		require.Empty(t, signals, "%s: the worker has looked for its signal", script)
+
+		command := exec.CommandContext(t.Context(), "sh", "-c", script)
+		require.Error(t, command.Run())
+		synctest.Test(t, func(t *testing.T) {
+			begun := time.Now()
+			new(worker).awaitStop(t.Context(), command.ProcessState)
+			require.Equal(t, patience, time.Since(begun), script)
+		})
 	}
 }

@@ -23,6 +23,12 @@ func TestWhatOnlyTypeScriptHas(t *testing.T) {
 	run(t, "", environment(sharedNodes(t).targets()), node, "testdata/typescript_test.mjs")
 }
 
+func TestHowWorkersEnd(t *testing.T) {
+	t.Parallel()
+	run(t, "", environment(sharedNodes(t).targets()), program(t, "python"), "testdata/stops_test.py")
+	run(t, "", environment(sharedNodes(t).targets()), program(t, "node"), "testdata/stops_test.mjs")
+}
+
 func TestTheTableOfPeriods(t *testing.T) {
 	t.Parallel()
 	run(t, "", environment(), program(t, "python"), "testdata/period_test.py")

@@ -140,6 +140,7 @@ export class Client {
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
      *
      * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
+     * If `signal` interrupts `handle`, the event goes back without using an attempt.
      */
     async consume(name, handle, options = {}) {
         const { signal, create = true, topics, where, leaseSeconds, maxAttempts, ...others } = options;

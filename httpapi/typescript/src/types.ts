@@ -108,7 +108,7 @@ export interface StoredEvent {
 export interface Delivery extends StoredEvent {
   lane: number;
   attempt: number;
-  /** Whether the event may already have had its effect. `consume` always sets it. */
+  /** Whether the event may already have had its effect, unless a stop interrupted it. `consume` always sets it. */
   redelivered?: boolean;
 }
 

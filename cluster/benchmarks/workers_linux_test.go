@@ -3,11 +3,13 @@
 package benchmarks
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,9 +21,12 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/bench"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // One Go worker with 16 handlers and three nodes, next to the worker and the nodes of the last release. The consumer has
@@ -30,13 +35,19 @@ import (
 //   - backlog: how busy the handlers are during 12 s, while every lane has jobs.
 //   - paced: how long a job waits for its handler, at 100 jobs a second for 12 s.
 //   - idle: the rate of handlers that do nothing, for 300,000 jobs.
+//   - crash, team-crash: how many jobs one kill -9 repeats if all jobs take 200 ms, alone and in a team of two. Each turn
+//     kills the workers of ten consumers, after 5 to 14 s, and reports the median and the maximum.
 func BenchmarkSlowJobs(b *testing.B) {
 	now := startJobs(b, nodetest.Program(b), "../..")
 	earlier := startJobs(b, earlierProgram(b), releases.Last.CheckOut(b))
 	for _, load := range []struct {
 		name    string
 		measure func(*jobs, *testing.B) turnResult
-	}{{"backlog", (*jobs).backlog}, {"paced", (*jobs).paced}, {"idle", (*jobs).idle}} {
+	}{
+		{"backlog", (*jobs).backlog}, {"paced", (*jobs).paced}, {"idle", (*jobs).idle},
+		{"crash", func(j *jobs, b *testing.B) turnResult { return j.crashes(b, 1) }},
+		{"team-crash", func(j *jobs, b *testing.B) turnResult { return j.crashes(b, 2) }},
+	} {
 		b.Run(load.name, func(b *testing.B) {
 			compareSides(b, "now", func() turnResult { return load.measure(now, b) },
 				"earlier", func() turnResult { return load.measure(earlier, b) })
@@ -87,6 +98,60 @@ func (j *jobs) idle(b *testing.B) turnResult {
 	topic := j.newQueue(b, count)
 	time.Sleep(time.Second) // the nodes are still busy with the new events
 	return j.work(b, "jobs/s", "-consumer", topic, "-jobs", strconv.Itoa(count), "-idle")
+}
+
+func (j *jobs) crashes(b *testing.B, workers int) turnResult {
+	topics := make([]string, 10)
+	for i := range topics {
+		topics[i] = j.newQueue(b, 3000)
+	}
+	repeats := make([]float64, len(topics))
+	var trials sync.WaitGroup
+	for i, topic := range topics {
+		trials.Go(func() { repeats[i] = float64(j.crash(b, topic, workers, time.Duration(5+i)*time.Second)) })
+	}
+	trials.Wait()
+	spread := bench.SpreadOf(repeats)
+	return turnResult{"repeats": spread.Median, "most-repeats": spread.Greatest}
+}
+
+// crash kills one of a consumer's workers after some time, and returns how many of its jobs are delivered again.
+func (j *jobs) crash(b *testing.B, topic string, workers int, after time.Duration) (repeats int) {
+	args := []string{"-targets", strings.Join(j.Targets(), ","), "-consumer", topic, "-each", "200ms"}
+	var others sync.WaitGroup
+	for range workers - 1 {
+		other := exec.CommandContext(b.Context(), j.worker, append([]string{"-for", (after + time.Second).String()}, args...)...)
+		others.Go(func() { assert.NoError(b, other.Run()) })
+	}
+	alive, cancel := context.WithTimeout(b.Context(), after)
+	defer cancel()
+	out, err := exec.CommandContext(alive, j.worker, args...).Output()
+	assert.ErrorContains(b, err, "killed")
+	others.Wait()
+	started := strings.Fields(string(out))
+	assert.NotEmpty(b, started)
+
+	consumer, err := j.log.AwaitConsumer(b.Context(), topic, nil)
+	if !assert.NoError(b, err) {
+		return 0
+	}
+	ctx, stop := context.WithCancel(b.Context())
+	defer stop()
+	go func() {
+		defer stop()
+		for sleep.For(ctx, time.Second) {
+			if state, err := j.log.ConsumerState(ctx, topic); err == nil && state.Lag == 0 {
+				return
+			}
+		}
+	}()
+	assert.NoError(b, consumer.Run(ctx, func(_ context.Context, e client.Delivery) error {
+		if slices.Contains(started, strconv.FormatUint(e.ID, 10)) {
+			repeats++
+		}
+		return nil
+	}, client.Concurrency(1)))
+	return repeats
 }
 
 // newQueue creates a topic with some jobs, and a consumer with the same name.

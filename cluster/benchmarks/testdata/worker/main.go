@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"log"
 	"os"
 	"slices"
@@ -26,6 +27,7 @@ func main() {
 	jobs := flag.Int64("jobs", 0, "stop after this many jobs")
 	limit := flag.Duration("for", time.Minute, "stop after this time")
 	isIdle := flag.Bool("idle", false, "do nothing for a job")
+	length := flag.Duration("each", 0, "take this long for each job, and print its position when it starts")
 	flag.Parse()
 	nodes, err := client.New(strings.Split(*targets, ","))
 	if err != nil {
@@ -40,7 +42,10 @@ func main() {
 	defer stop()
 	var done atomic.Int64
 	err = consumer.Run(ctx, func(_ context.Context, e client.Delivery) error {
-		if !*isIdle {
+		if *length > 0 {
+			fmt.Println(e.ID)
+			time.Sleep(*length)
+		} else if !*isIdle {
 			r.work(e)
 		}
 		if done.Add(1) == *jobs {

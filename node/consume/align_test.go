@@ -54,13 +54,12 @@ func TestARequestThatGetsNoEventsMovesAWaitingLane(t *testing.T) {
 	k.publish("b")
 	k.publish("a")
 	k.publish("b")
-	ack := &oncelog.Ack{Events: []uint64{1, 3}, Failed: []oncelog.Failure{{ID: 2, Retry: new(time.Hour)}}}
+	ack := &oncelog.Ack{Events: []uint64{1, 3}, Failed: []oncelog.Failure{{ID: 2, Retry: new(time.Minute)}}}
 	ack.Claim, _ = k.claim(oncelog.ClaimRequest{})
 	_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
 	require.Empty(t, ids)
 	k.trim("b")
-	k.clock += uint64(time.Hour.Milliseconds())
-	k.put(oncelog.ConsumerSettings{}) // The log's own time only advances with an entry.
+	k.later()
 	_, ids = k.claim(oncelog.ClaimRequest{})
 	require.Equal(t, []uint64{2}, ids)
 }

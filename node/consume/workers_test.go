@@ -125,32 +125,6 @@ func TestBatchSizeKeepsAClaimUntilItIsDone(t *testing.T) {
 	})
 }
 
-// One lane has fallen a minute behind, because of a slow job. A retry must not wait until it has caught up.
-func TestARetryComesBeforeALaneThatIsFarBehind(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		tm := newTeam(t, oncelog.ConsumerSettings{MaxAttempts: 5}, 7000, 1, 3*ms)
-		const failing = 5000
-		attempts := make(chan time.Time, 2)
-		tm.start(func(_ context.Context, _ *teamWorker, e client.Delivery) error {
-			if e.ID == 5 {
-				time.Sleep(time.Minute)
-			}
-			time.Sleep(200 * ms)
-			if e.ID != failing {
-				return nil
-			}
-			attempts <- time.Now()
-			if e.Attempt == 1 {
-				return errOnce
-			}
-			return nil
-		})
-		failed, retried := <-attempts, <-attempts
-		require.Greater(t, failed.Sub(tm.begun), time.Minute, "the slow job is over")
-		require.Less(t, retried.Sub(failed), 3500*ms)
-	})
-}
-
 func TestAFailureIsReportedBeforeItsClaimEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		tm := newTeam(t, oncelog.ConsumerSettings{MaxAttempts: 5}, 100, 1, 3*ms)

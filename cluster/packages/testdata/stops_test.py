@@ -4,6 +4,7 @@ import functools
 import logging
 import os
 import signal
+import subprocess
 import sys
 import time
 import unittest
@@ -63,6 +64,32 @@ class Stops(unittest.TestCase):
     def test_ctrl_c_uses_no_attempt(self):
         log.publish(self.name, {})
         self.assertRaises(KeyboardInterrupt, self.consume, mock.Mock(side_effect=KeyboardInterrupt))
+        self.assertEqual(self.state(), dict(lag=1, dead=0, claims=0))
+
+    def test_a_job_that_turns_a_stop_into_an_exit_uses_no_attempt(self):
+        def handle(_):
+            try:
+                signal.raise_signal(signal.SIGTERM)
+            except (KeyboardInterrupt, SystemExit):
+                sys.exit(130)
+
+        log.publish(self.name, {})
+        for on_signal in signal.default_int_handler, exit_once:
+            signal.signal(signal.SIGTERM, on_signal)
+            self.assertRaises(SystemExit, self.consume, handle)
+            self.assertEqual(self.state(), dict(lag=1, dead=0, claims=0))
+
+    def test_a_signal_handler_of_gevent_uses_no_attempt(self):
+        log.publish(self.name, {})
+        script = f"""
+from gevent import monkey; monkey.patch_all()
+import gevent, oncelog, os, signal, sys
+gevent.signal_handler(signal.SIGTERM, sys.exit)
+def handle(event):
+    os.kill(os.getpid(), signal.SIGTERM)
+    gevent.sleep(3600)
+oncelog.Client(timeout=60).consume({self.name!r}, handle, **{self.settings!r})"""
+        subprocess.run([sys.executable, "-c", script], check=True)
         self.assertEqual(self.state(), dict(lag=1, dead=0, claims=0))
 
     def test_an_exit_of_the_job_itself_is_a_failed_attempt_and_ends_the_worker(self):

@@ -7,11 +7,24 @@ import traceback
 from types import FrameType
 
 
-def is_interruption(error: SystemExit | asyncio.CancelledError) -> bool:
-    """Report whether the current task was cancelled, or a signal's handler has called sys.exit."""
-    if isinstance(error, asyncio.CancelledError):
-        return _is_cancelled()
+def is_interruption(error: BaseException | None) -> bool:
+    """Report whether an error comes from Ctrl-C, a signal handler's sys.exit, or the current task's cancellation."""
+    if error is None:
+        return False
+    if isinstance(error, KeyboardInterrupt):
+        return True
+    if isinstance(error, asyncio.CancelledError) and _is_cancelled():
+        return True
+    if isinstance(error, SystemExit) and _is_from_signal(error):
+        return True
+    return is_interruption(error.__context__)  # A job can catch the interruption, and then call sys.exit.
+
+
+def _is_from_signal(error: SystemExit) -> bool:
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    # gevent runs a signal's handler in another greenlet, and only passes the exception on.
+    if frames and frames[-1].f_globals.get("__name__", "").startswith("gevent."):
+        return True
     return any(_handles_signal(frame, below) for below, frame in zip(frames, frames[1:]))
 
 

@@ -44,7 +44,9 @@ func BenchmarkSlowJobs(b *testing.B) {
 		name    string
 		measure func(*jobs, *testing.B) turnResult
 	}{
-		{"backlog", (*jobs).backlog}, {"paced", (*jobs).paced}, {"idle", (*jobs).idle},
+		{"backlog", (*jobs).backlog},
+		{"paced", (*jobs).paced},
+		{"idle", (*jobs).idle},
 		{"crash", func(j *jobs, b *testing.B) turnResult { return j.crashes(b, 1) }},
 		{"team-crash", func(j *jobs, b *testing.B) turnResult { return j.crashes(b, 2) }},
 	} {
@@ -125,14 +127,17 @@ func (j *jobs) crash(b *testing.B, topic string, workers int, after time.Duratio
 	}
 	alive, cancel := context.WithTimeout(b.Context(), after)
 	defer cancel()
-	out, err := exec.CommandContext(alive, j.worker, args...).Output()
-	assert.ErrorContains(b, err, "killed")
+	out, _ := exec.CommandContext(alive, j.worker, args...).Output()
+	if alive.Err() == nil {
+		b.Error("the worker has ended before it was killed")
+	}
 	others.Wait()
 	started := strings.Fields(string(out))
 	assert.NotEmpty(b, started)
 
 	consumer, err := j.log.AwaitConsumer(b.Context(), topic, nil)
-	if !assert.NoError(b, err) {
+	if err != nil {
+		b.Error(err)
 		return 0
 	}
 	ctx, stop := context.WithCancel(b.Context())

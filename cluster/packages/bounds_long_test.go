@@ -104,6 +104,18 @@ func TestARetryWaitsForOneClaimAtMost(t *testing.T) {
 	})
 }
 
+// Other workers finish those events, so retention may remove them without a gap.
+func TestAWorkerForgetsTheEventsThatItHasGivenBack(t *testing.T) {
+	each(t, func(s *scene) {
+		w := s.overloadedWorker(with{"key": "/payload/n", "lanes": oncelog.MaxLanes})
+		first := decode[struct{ ID uint64 }](s.T, w.call("take").ok().Result).ID
+		s.await("the other lanes are free", func() bool { return len(s.consumer().Claims[0].Lanes) == 1 })
+		w.finishLast()
+		acks := s.front.attempts("POST /consumers/" + s.name + "/ack")
+		require.NotEqual(s, first, decode[struct{ Through uint64 }](s.T, []byte(acks[len(acks)-1].body)).Through)
+	})
+}
+
 func TestAWorkerReportsWhereItsOpenEventsBegin(t *testing.T) {
 	each(t, func(s *scene) {
 		w := s.overloadedWorker(with{"lanes": 1})

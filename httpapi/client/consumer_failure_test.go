@@ -92,7 +92,7 @@ func TestClaimFail(t *testing.T) {
 	}{
 		"done": {(*client.Claim).Done, oncelog.Ack{
 			Claim: 1, Events: []uint64{1, 2, 7}, Failed: []oncelog.Failure{{ID: 3, Reason: "busy", Retry: &pause}, {ID: 6, Reason: "bad", GiveUp: true}},
-			Release: true,
+			Through: 2, Release: true,
 		}, []uint64{3, 4, 5}},
 		// Event 1 comes before event 3 in their lane and isn't done, so the failure of event 3
 		// isn't reported.
@@ -158,7 +158,7 @@ func TestRunPausesWhenAnEventWasNotTried(t *testing.T) {
 		}, warned.lines, "%q", handled.lines)
 		end := slices.IndexFunc(m.acks, func(a oncelog.Ack) bool { return len(a.Keep) == 0 })
 		require.Equal(t, []int{1}, m.acks[end-1].Keep, "the other lanes don't wait for event 1")
-		require.Equal(t, oncelog.Ack{Claim: m.acks[end-1].Claim + 1, Through: 1, Events: []uint64{1}, Release: true}, m.acks[end])
+		require.Equal(t, oncelog.Ack{Claim: m.acks[end-1].Claim + 1, Events: []uint64{1}, Release: true}, m.acks[end])
 		for _, ack := range m.acks {
 			require.Empty(t, ack.Failed)
 		}

@@ -56,7 +56,6 @@ func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 	if len(a.Keep) > 0 && errors.Is(err, oncelog.ErrInvalid) {
 		// Nodes up to 0.11.0 reject the field. But an earlier attempt may have reached a newer node,
 		// so only a plain renewal shows that the claim still has its lanes.
-		c.markOldNode()
 		plain := &oncelog.Ack{Claim: a.Claim, Through: a.Through, Events: a.Events, Failed: a.Failed}
 		acked, err = c.consumer.client.ack(ctx, c.consumer.Name, plain, nil)
 	}
@@ -67,12 +66,12 @@ func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 	if acked.Left == 0 && len(a.Failed)+len(a.Keep) > 0 {
 		return acked, oncelog.ErrClaimLost
 	}
-	c.confirm(a, acked.Claim)
+	c.confirm(a, acked)
 	return acked, nil
 }
 
-// confirm records that the cluster has accepted a report, and responded with the claim's number.
-func (c *Claim) confirm(a *oncelog.Ack, number uint64) {
+// confirm records that the cluster has accepted a report.
+func (c *Claim) confirm(a *oncelog.Ack, acked oncelog.Acked) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A request to give lanes back can repeat the failures of the renewal before it.
@@ -83,16 +82,13 @@ func (c *Claim) confirm(a *oncelog.Ack, number uint64) {
 		return
 	}
 	c.shrinking = nil
-	if number == c.Number {
-		c.cannotShrink = true
+	if acked.Claim != c.Number {
+		c.Number, c.kept = acked.Claim, a.Keep
 		return
 	}
-	c.Number = number
-	for i := range c.Events {
-		if lane := c.Events[i].Lane; !slices.Contains(a.Keep, lane) {
-			c.closed[lane] = true
-		}
-	}
+	// The number also stays if the other lanes are already free, or if events were erased. Erased events must not start.
+	isWaiting := func(e *Delivery) bool { return !slices.Contains(a.Keep, e.Lane) }
+	c.cannotShrink = slices.ContainsFunc(c.openEvents(), isWaiting) && acked.Left >= c.openWhenShrinking
 }
 
 // progress returns the ack for a renewal.
@@ -103,7 +99,7 @@ func (c *Claim) progress() *oncelog.Ack {
 		return c.shrinking
 	}
 	// A complete list would end the claim, which only the last ack may do.
-	if !c.hasOpenLane(nil) {
+	if len(c.openEvents()) == 0 {
 		return &oncelog.Ack{Claim: c.Number}
 	}
 	return c.partialAck()
@@ -113,28 +109,33 @@ func (c *Claim) progress() *oncelog.Ack {
 // that have nothing left to do. The caller must hold mu.
 func (c *Claim) partialAck() *oncelog.Ack {
 	done := slices.Concat(c.earlier, slices.Sorted(maps.Keys(c.done)))
-	return &oncelog.Ack{Claim: c.Number, Through: c.beforeOpen(), Events: done, Failed: slices.Clone(c.unreported)}
+	a := &oncelog.Ack{Claim: c.Number, Events: done, Failed: slices.Clone(c.unreported)}
+	if rest := c.unfinishedEvents(); len(rest) > 0 {
+		a.Through = before(rest[0].ID)
+	}
+	return a
 }
 
-// beforeOpen returns the position before the first event that isn't known to be done, or 0 if there is none. It
-// lets the node notice if retention removes that event. The caller must hold mu.
-func (c *Claim) beforeOpen() uint64 {
+// before returns the Through of an ack whose first unfinished event is id, or 0 if there is none. With it, the
+// node notices if retention removes that event.
+func before(id uint64) uint64 { return max(id, 1) - 1 }
+
+// hasLane reports whether a lane hasn't been given back. The caller must hold mu.
+func (c *Claim) hasLane(lane int) bool { return c.kept == nil || slices.Contains(c.kept, lane) }
+
+// unfinishedEvents returns the events that are neither done nor given back. The caller must hold mu.
+func (c *Claim) unfinishedEvents() (events []*Delivery) {
 	for i := range c.Events {
-		if e := &c.Events[i]; !c.done[e.ID] {
-			return e.ID - 1
+		if e := &c.Events[i]; !c.done[e.ID] && c.hasLane(e.Lane) {
+			events = append(events, e)
 		}
 	}
-	return 0
+	return events
 }
 
-// hasOpenLane reports whether a lane other than these has events left. The caller must hold mu.
-func (c *Claim) hasOpenLane(except []int) bool {
-	for i := range c.Events {
-		if e := &c.Events[i]; !c.done[e.ID] && !c.closed[e.Lane] && !slices.Contains(except, e.Lane) {
-			return true
-		}
-	}
-	return false
+// openEvents returns the unfinished events whose lanes haven't failed. The caller must hold mu.
+func (c *Claim) openEvents() []*Delivery {
+	return slices.DeleteFunc(c.unfinishedEvents(), func(e *Delivery) bool { return c.failedLanes[e.Lane] })
 }
 
 // settle records that an event is done.
@@ -152,7 +153,7 @@ func (c *Claim) failLane(e *Delivery, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unreported = append(c.unreported, failure)
-	c.closed[e.Lane] = true
+	c.failedLanes[e.Lane] = true
 }
 
 // shrink starts to give back all lanes except these, and reports whether there are any to give back.
@@ -160,9 +161,12 @@ func (c *Claim) failLane(e *Delivery, err error) {
 func (c *Claim) shrink(keep []int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cannotShrink || !c.hasOpenLane(keep) {
+	// A failure usually frees its lane. But if the event was erased, the node doesn't know that lane.
+	isWaiting := func(e *Delivery) bool { return c.failed[e.ID] == nil && !slices.Contains(keep, e.Lane) }
+	if c.cannotShrink || !slices.ContainsFunc(c.unfinishedEvents(), isWaiting) {
 		return false
 	}
+	c.openWhenShrinking = len(c.openEvents())
 	c.shrinking = c.partialAck()
 	c.shrinking.Keep, c.shrinking.Member = keep, c.member
 	signal(c.urged)
@@ -181,20 +185,6 @@ func (c *Claim) wasNotShrunk() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cannotShrink
-}
-
-// markOldNode records that a node doesn't know the request to give lanes back.
-func (c *Claim) markOldNode() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.hasOldNode = true
-}
-
-// isStuckWithLanes reports whether the claim still has all its lanes because its node is too old to take any back.
-func (c *Claim) isStuckWithLanes() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.cannotShrink && c.hasOldNode
 }
 
 // hold records when this worker had the claim and for how long, and whether the cluster rejects its

@@ -163,7 +163,8 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		if err := m.settle(&ack); err != nil {
 			return nil, err
 		}
-		acked := oncelog.Acked{Claim: m.keep(&ack), Left: 1, Lease: oncelog.DefaultLease}
+		acked := oncelog.Acked{Claim: m.keep(&ack), Lease: oncelog.DefaultLease}
+		acked.Left = max(m.left(acked.Claim), 1)
 		if m.losesFailedEvents && len(ack.Failed) > 0 {
 			acked.Left = 0
 		}
@@ -290,6 +291,16 @@ func (m *memoryConsumer) keep(a *oncelog.Ack) uint64 {
 	return m.claim
 }
 
+// left returns how many unsettled events a claim has. The caller must hold mu.
+func (m *memoryConsumer) left(claim uint64) (n int) {
+	for _, e := range m.events[:m.claims[claim].Through] {
+		if m.holders[e.Lane] == claim && !m.settled[e.ID] {
+			n++
+		}
+	}
+	return n
+}
+
 // open returns the events that are not settled.
 func (m *memoryConsumer) open() (ids []uint64) {
 	m.mu.Lock()
@@ -409,7 +420,7 @@ func TestRunRenewsTheLease(t *testing.T) {
 			{Claim: 1, Through: 1, Events: []uint64{1}, Keep: []int{1}, Member: m.claims[2].Member},
 			{Claim: 2, Through: 1, Events: []uint64{1}},
 			{Claim: 2, Through: 1, Events: []uint64{1}},
-			{Claim: 2, Through: 2, Events: []uint64{1, 2}, Release: true},
+			{Claim: 2, Events: []uint64{1, 2}, Release: true},
 		}, m.acks)
 		require.Equal(t, []uint64{3}, m.open())
 	})
@@ -557,7 +568,7 @@ func TestRunGivesBackWhatHasNotBegun(t *testing.T) {
 			return context.Cause(ctx)
 		}, client.Concurrency(2)))
 		require.Equal(t, []int{1}, m.acks[0].Keep, "the other lanes don't wait for event 1")
-		require.Equal(t, oncelog.Ack{Claim: 2, Through: 1, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
+		require.Equal(t, oncelog.Ack{Claim: 2, Through: 2, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
 		require.Equal(t, []uint64{2, 3, 4}, m.open())
 	})
 }

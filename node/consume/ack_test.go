@@ -74,6 +74,19 @@ func TestAFailedEventIsNotSkippedSilently(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 }
 
+func TestACompleteAckIsNoGapAfterRetention(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t)
+	k.publish("a", "a", "a")
+	k.put(oncelog.ConsumerSettings{})
+	number, _ := k.claim(oncelog.ClaimRequest{})
+	k.publish("a")
+	k.trim("a")
+	require.Zero(t, k.mustAck(oncelog.Ack{Claim: number, Through: 1, Events: []uint64{2, 3}}).Left)
+	_, ids := k.claim(oncelog.ClaimRequest{})
+	require.Equal(t, []uint64{4}, ids)
+}
+
 // A node whose disk hangs can't catch up, and so can't record an ack. The worker keeps its claim for
 // many leases, although another worker keeps asking for the events.
 func TestAnAckThatWaitsLosesNoLease(t *testing.T) {

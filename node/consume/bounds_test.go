@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -358,7 +359,7 @@ func (a *audit) checkStop() {
 		assert.Empty(a.t, c.Dead, "bound 4: the stop has made dead letters")
 	}
 	shown, err := a.Consumer(a.t.Context(), "c")
-	assert.NoError(a.t, err)
+	require.NoError(a.t, err)
 	for i, lane := range c.Lanes {
 		assert.GreaterOrEqual(a.t, lane.Done, shown.Done, "bound 4: lane %d is left behind", i)
 	}

@@ -71,7 +71,8 @@ func newTeam(t *testing.T, s oncelog.ConsumerSettings, events, keys int, commit 
 
 // teamWorker is one call of Run, and its connection to the node.
 type teamWorker struct {
-	team *team
+	team     *team
+	consumer *client.Consumer
 	// ctx ends when the worker is told to stop.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -85,25 +86,34 @@ type teamWorker struct {
 // handler is a handler of Run that also gets its worker.
 type handler func(ctx context.Context, w *teamWorker, e client.Delivery) error
 
-// start starts a worker. The test fails if it loses a claim.
-func (tm *team) start(handle handler, options ...client.RunOption) *teamWorker {
+// connect returns a worker that isn't running yet. The test fails if it loses a claim.
+func (tm *team) connect() *teamWorker {
 	tm.t.Helper()
 	w := &teamWorker{team: tm}
 	w.ctx, w.cancel = context.WithCancel(tm.t.Context())
 	log, err := client.New([]string{"http://node.invalid"}, client.WithHTTPClient(&http.Client{Transport: w}))
 	require.NoError(tm.t, err)
-	consumer, err := log.AwaitConsumer(w.ctx, "c", func(err error) {
+	tm.t.Cleanup(func() {
+		_ = w.stop()
+		log.Close()
+	})
+	w.consumer, err = log.AwaitConsumer(w.ctx, "c", func(err error) {
 		if !tm.mayLoseClaims && !w.isDead.Load() {
 			assert.NotErrorIs(tm.t, err, oncelog.ErrClaimLost)
 		}
 	})
 	require.NoError(tm.t, err)
+	return w
+}
+
+// start starts a worker.
+func (tm *team) start(handle handler, options ...client.RunOption) *teamWorker {
+	tm.t.Helper()
+	w := tm.connect()
 	options = append(options, client.OnFailure(func(client.Delivery, error) {}))
 	w.running.Go(func() {
-		defer log.Close()
-		w.err = consumer.Run(w.ctx, func(ctx context.Context, e client.Delivery) error { return handle(ctx, w, e) }, options...)
+		w.err = w.consumer.Run(w.ctx, func(ctx context.Context, e client.Delivery) error { return handle(ctx, w, e) }, options...)
 	})
-	tm.t.Cleanup(func() { _ = w.stop() })
 	return w
 }
 

@@ -171,8 +171,10 @@ func TestTheFailureOfAnErasedJobLeavesTheOtherJobsAlone(t *testing.T) {
 			}
 			return ctx.Err()
 		})
-		time.Sleep(6 * time.Second)
-		require.ElementsMatch(t, []uint64{1, 2, 3}, jobs.since(tm.begun))
+		time.Sleep(2 * time.Second)
+		require.ElementsMatch(t, []uint64{1, 2, 3}, jobs.since(tm.begun), "event 3 doesn't wait for the slow job")
+		time.Sleep(4 * time.Second)
+		require.Len(t, jobs.since(tm.begun), 3, "the slow job runs once")
 		require.Zero(t, tm.state().Lag)
 		require.NoError(t, w.stop())
 	})
@@ -229,6 +231,76 @@ func TestAnEventThatRetentionRemovesFromAClaimIsNotSkippedSilently(t *testing.T)
 			})
 		})
 	}
+}
+
+// Claims requests several batches together, and gives the later ones back after a slow one.
+func TestClaimsSkipsNoBatchThatRetentionHasRemoved(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{}, 0, 1, 3*ms)
+		for range 4 {
+			tm.publish("a")
+		}
+		var last error
+		for claim, err := range tm.connect().consumer.Claims(t.Context(), 1) {
+			last = err
+			if err != nil || claim.Events[0].ID == 4 {
+				break
+			}
+			if claim.Events[0].ID == 2 { // Its claim has event 3 too.
+				time.Sleep(time.Second)
+				tm.trim("a")
+			}
+			claim.Done()
+		}
+		require.ErrorIs(t, last, oncelog.ErrTrimmed)
+	})
+}
+
+func TestRetentionMayRemoveEventsThatAClaimHasGivenBack(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "b", "a", "a", "b", "b")
+		var jobs starts
+		handle := jobs.taking(func(e client.Delivery) time.Duration { return map[uint64]time.Duration{3: time.Minute}[e.ID] })
+		slow := tm.start(handle, client.Concurrency(1), client.BatchSize(5))
+		time.Sleep(2 * time.Second)
+		other := tm.start(handle)
+		time.Sleep(time.Second)
+		tm.publish("a", "b")
+		tm.trim("a")
+		tm.trim("b")
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, slow.stop())
+		require.NoError(t, other.stop())
+		require.ElementsMatch(t, []uint64{1, 2, 3, 4, 5, 6, 7}, jobs.since(tm.begun))
+	})
+}
+
+// After a change of the topics, the node can't take lanes back.
+func TestAClaimThatCannotShrinkContinuesNextToItsSlowJob(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a", "b", "b", "b", "b")
+		var jobs starts
+		tm.start(jobs.taking(func(e client.Delivery) time.Duration {
+			return map[bool]time.Duration{true: time.Minute, false: 1500 * ms}[e.ID == 1]
+		}))
+		time.Sleep(10 * ms)
+		tm.put(oncelog.ConsumerSettings{Topics: []string{"a", "b", "c"}})
+		time.Sleep(10 * time.Second)
+		require.Len(t, jobs.since(tm.begun), 5)
+	})
+}
+
+// The node has no lane to take back, which doesn't mean that it's unable to.
+func TestAClaimDoesNotReturnToLanesThatWereErased(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a", "b", "c", "c", "c")
+		var jobs starts
+		tm.start(jobs.taking(always(3*time.Second)), client.Concurrency(2))
+		time.Sleep(100 * ms)
+		tm.erase(3, 4, 5)
+		time.Sleep(time.Minute)
+		require.ElementsMatch(t, []uint64{1, 2}, jobs.since(tm.begun))
+	})
 }
 
 func TestAnInterruptedJobGoesBackWhileAnotherOneFinishes(t *testing.T) {

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"slices"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -16,14 +15,18 @@ import (
 // now removes everything up to 400, nothing shows that those events were in other lanes, and the next
 // worker would get 410. A request for events would have moved the lane, but a stopped worker sends none.
 
-// afterEnd aligns a consumer's lanes after an ack has ended its claim. c is the consumer before the ack.
-func (k *Keeper) afterEnd(ctx context.Context, c *consumer.Consumer, a *consumer.Ack) {
-	claim := c.Claim(a.Claim)
-	isApart := func(lane consumer.Lane) bool { return lane.Claim != a.Claim && lane.Done != claim.Through }
-	if a.All && !slices.ContainsFunc(c.Lanes, isApart) {
-		return // All lanes have the same position.
+// afterEnd aligns a consumer's lanes after an ack has ended its claim. state is the state before the ack.
+func (k *Keeper) afterEnd(ctx context.Context, state consumer.State, a *consumer.Ack) {
+	// A follower only applies the ack a moment later, which the worker shouldn't have to wait for.
+	change := state.Change(0)
+	if _, err := change.Ack(a); err != nil {
+		return
 	}
-	if len(holdersOf(c, claim.Member, k.now())) == 0 {
+	c := change.Find(a.Name)
+	if first, last := spreadOf(c); first == last {
+		return
+	}
+	if len(holdersOf(c, "", k.now())) == 0 {
 		// A lone worker's next claim would miss lanes that move at that moment, and break the log's order.
 		k.align(ctx, c.Name, a.Claim)
 		return
@@ -74,11 +77,7 @@ func (k *Keeper) tryAlign(ctx context.Context, name string, ended uint64) error 
 // settledThrough returns a position up to which all events are settled. It reads the log from the lane that is
 // furthest behind, until it finds an unsettled event or its time is up. A real gap is an [oncelog.TrimmedError].
 func (k *Keeper) settledThrough(ctx context.Context, c *consumer.Consumer) (uint64, error) {
-	first, last := c.Lanes[0].Done, c.Lanes[0].Done
-	for _, lane := range c.Lanes {
-		first = min(first, lane.Done)
-		last = max(last, lane.Done)
-	}
+	first, last := spreadOf(c)
 	if first == last {
 		return first, nil
 	}
@@ -93,4 +92,14 @@ func (k *Keeper) settledThrough(ctx context.Context, c *consumer.Consumer) (uint
 		return false
 	})
 	return min(settled, reached), err
+}
+
+// spreadOf returns the lowest and the highest position of a consumer's lanes.
+func spreadOf(c *consumer.Consumer) (first, last uint64) {
+	first, last = c.Lanes[0].Done, c.Lanes[0].Done
+	for _, lane := range c.Lanes {
+		first = min(first, lane.Done)
+		last = max(last, lane.Done)
+	}
+	return first, last
 }

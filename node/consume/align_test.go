@@ -1,12 +1,14 @@
 package consume
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // withSlowLane returns a keeper, and a claim for event 1 of the topic "a". Another worker has since finished the events 2
@@ -62,4 +64,18 @@ func TestARequestThatGetsNoEventsMovesAWaitingLane(t *testing.T) {
 	k.later()
 	_, ids = k.claim(oncelog.ClaimRequest{})
 	require.Equal(t, []uint64{2}, ids)
+}
+
+// A follower gets the leader's response before it has applied the entry.
+func TestAnAckThatLeavesNoLaneBehindDoesNotWaitForItsNode(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		k := newKeeper(t)
+		k.put(oncelog.ConsumerSettings{})
+		k.publish("a", "a")
+		claim, ids := k.claim(oncelog.ClaimRequest{})
+		k.fake.ProposeFunc = func(context.Context, ...raftfsm.Operation) (uint64, error) { return 1, nil }
+		begun := time.Now()
+		k.mustAck(oncelog.Ack{Claim: claim, Events: ids})
+		require.Zero(t, time.Since(begun))
+	})
 }

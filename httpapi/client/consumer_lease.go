@@ -156,6 +156,11 @@ func (c *Claim) failLane(e *Delivery, err error) {
 	c.failedLanes[e.Lane] = true
 }
 
+// isFailureRecorded reports whether the cluster has accepted the report that an event has failed. The caller must hold mu.
+func (c *Claim) isFailureRecorded(e *Delivery) bool {
+	return c.failedLanes[e.Lane] && !slices.ContainsFunc(c.unreported, func(f oncelog.Failure) bool { return f.ID == e.ID })
+}
+
 // shrink starts to give back all lanes except these, and reports whether there are any to give back.
 // The caller must not start events of the other lanes unless [Claim.wasNotShrunk] becomes true.
 func (c *Claim) shrink(keep []int) bool {

@@ -323,3 +323,47 @@ func TestAnInterruptedJobGoesBackWhileAnotherOneFinishes(t *testing.T) {
 		require.False(t, got.Events[0].Redelivered)
 	})
 }
+
+// Event 1 is done when its claim ends, and the node can no longer read it.
+func TestRetentionMayRemoveAFinishedEventOfALaneThatIsGivenBack(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a")
+		tm.publish("a")
+		var jobs starts
+		w := tm.start(jobs.taking(always(3 * time.Second)))
+		time.Sleep(time.Second)
+		tm.trim("a")
+		time.Sleep(time.Minute)
+		require.NoError(t, w.stop())
+		require.Equal(t, []uint64{1, 2}, jobs.since(tm.begun))
+	})
+}
+
+func TestRetentionMayRemoveAFailedEventWhoseRetryHasSucceeded(t *testing.T) {
+	t.Parallel()
+	for name, sources := range map[string][]string{
+		"the last of its lane": {"a", "a", "slow"},
+		"before another one":   {"a", "a", "slow", "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := withKeys(t, sources...)
+				w := tm.start(func(_ context.Context, _ *teamWorker, e client.Delivery) error {
+					if e.ID == 2 && e.Attempt == 1 {
+						return errOnce
+					}
+					time.Sleep(map[uint64]time.Duration{3: time.Minute}[e.ID])
+					return nil
+				})
+				time.Sleep(15 * time.Second)
+				tm.publish("a", "slow")
+				time.Sleep(time.Second)
+				tm.trim("a")
+				tm.trim("slow")
+				time.Sleep(2 * time.Minute)
+				require.NoError(t, w.stop())
+				require.Zero(t, tm.state().Lag)
+			})
+		})
+	}
+}

@@ -28,6 +28,17 @@ type nodeCalls interface {
 	RefundAs(ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error) (oncelog.RefundReceipt, error)
 	// Epoch returns a text that changes with the log's id, and with each erasure that this node has applied.
 	Epoch() string
+	// Continued returns the context for publishing more events of a request whose first events are stored. An overload
+	// doesn't turn them away, because their sender would have to start over.
+	Continued(ctx context.Context) context.Context
+}
+
+// continued is like [nodeCalls.Continued]. For another program's backend, it returns ctx.
+func (s *Server) continued(ctx context.Context) context.Context {
+	if s.node == nil {
+		return ctx
+	}
+	return s.node.Continued(ctx)
 }
 
 // onNode returns h, which may use s.node. For another program's backend, it returns a handler that responds with 404.

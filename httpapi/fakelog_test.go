@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -72,6 +73,9 @@ func (l *fakeLog) Admit(size int64, timeout time.Duration) error {
 func (l *fakeLog) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	if l.publishErr != nil {
 		if err := l.publishErr(ctx, events); err != nil {
+			if errors.Is(err, oncelog.ErrQueueFull) {
+				clear(events) // as a node does if they have waited in its queue
+			}
 			return nil, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
@@ -99,7 +100,11 @@ func asLaterPart(ctx context.Context) context.Context {
 
 // admitted calls publish if the sender may publish all of the events now. Its error has a topic for [rejection.CauseOf].
 func admitted(ctx context.Context, clock timekeeper, events []oncelog.Event, publish func() error) error {
-	return rejection.OfEvents(withinGrant(ctx, clock, events, publish), events)
+	var first string
+	if len(events) > 0 {
+		first = strings.Clone(events[0].Topic) // publish may clear the events, whose memory must then be free
+	}
+	return rejection.OfEvents(withinGrant(ctx, clock, events, publish), events, first)
 }
 
 func withinGrant(ctx context.Context, clock timekeeper, events []oncelog.Event, publish func() error) error {

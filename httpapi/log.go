@@ -31,7 +31,7 @@ type Publisher interface {
 	// Publish returns one receipt per event, in the same order, once a quorum has all events on
 	// disk. An error means that nothing was stored, unless it is an [oncelog.ErrOutcomeUnknown].
 	// The pointers of an [oncelog.ValidationError] begin with the index of the event, as in
-	// "/3/topic". After such an error, and after an [oncelog.ErrQueueFull], the slice is unchanged.
+	// "/3/topic". After such an error, the slice is unchanged.
 	Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
 	// Enqueue returns once the events are in the node's memory. They can still be lost.
 	Enqueue(ctx context.Context, events []oncelog.Event) error

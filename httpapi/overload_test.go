@@ -182,4 +182,5 @@ func TestAStreamWaitsForRoom(t *testing.T) {
 	res := do(t, "POST", serve(t, log)+"/publish/batch", event("a")+"\n"+event("b")+"\n", asLines)
 	require.Equal(t, 200, res.StatusCode)
 	require.Equal(t, 2, strings.Count(res.text, "stored"), res.text)
+	require.Equal(t, "b", log.records[1].EventID)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -199,6 +200,12 @@ type publishFunc func(context.Context, []oncelog.Event) ([]oncelog.Receipt, erro
 // publishEvents publishes events that don't come from an inbox.
 func (s *Server) publishEvents(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	return publishWith(ctx, s.cfg.Log.Publish, events)
+}
+
+// publishCopy is like publishEvents, for a caller that retries after an [oncelog.ErrQueueFull]. The log may clear the
+// slice as soon as the events are in its queue, and still reject them.
+func (s *Server) publishCopy(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	return s.publishEvents(ctx, slices.Clone(events))
 }
 
 // publishWith publishes events and checks that there is a receipt for each.

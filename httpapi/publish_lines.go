@@ -43,8 +43,9 @@ type lineStream struct {
 	// read is the number of lines read. answered is the number of lines that have a result or are
 	// empty.
 	read, answered int
-	// size is the length of the decoded lines, without the white space around them.
-	size int
+	// size is the length of the decoded lines, without the white space around them. published is the part of it
+	// before the current batch.
+	size, published int
 	// accepted is set once a line has a receipt.
 	accepted bool
 	// brokeOff is set if the body has stopped arriving before its end.
@@ -251,6 +252,7 @@ func (st *lineStream) answerBatch(ctx context.Context) error {
 		return err
 	}
 	st.accepted = st.accepted || len(receipts) > 0
+	st.published = st.size
 	for _, result := range st.sc.results {
 		if result.errors != nil {
 			st.server.recordRejected(st.request, "line "+strconv.Itoa(result.line), result.errors[0])
@@ -267,8 +269,12 @@ func (st *lineStream) answerBatch(ctx context.Context) error {
 func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 	ctx, cancel := context.WithTimeout(ctx, st.timeout)
 	defer cancel()
+	// Even a file may begin with a few lines, which no overload turns away.
+	if st.published > smallBodyBytes {
+		ctx = st.server.continued(ctx)
+	}
 	for len(st.sc.events) > 0 {
-		receipts, err := st.server.publishEvents(ctx, st.sc.events)
+		receipts, err := st.server.publishCopy(ctx, st.sc.events)
 		invalid, ok := errors.AsType[*oncelog.ValidationError](err)
 		if ok {
 			cause, _ := rejection.CauseOf(err)

@@ -95,7 +95,7 @@ type service struct {
 	*follow.Waiter
 }
 
-// Admit implements [httpapi.Publisher]. It returns the error that take would return for size bytes
+// Admit implements [httpapi.Publisher]. It returns the error that admit would return for size bytes
 // now, or nil, so that the API can reject a request before reading the body.
 func (s service) Admit(size int64, timeout time.Duration) error {
 	if err := s.takesEvents(); err != nil {
@@ -110,6 +110,11 @@ func (s service) IsLeader() bool { return s.group.State() == raft.Leader }
 // Publish implements [httpapi.Publisher].
 func (s service) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	return s.publish(ctx, events)
+}
+
+// Continued returns the context for more events of a request whose first events are stored.
+func (s service) Continued(ctx context.Context) context.Context {
+	return context.WithValue(ctx, continuedKey{}, true)
 }
 
 // PublishWebhook implements [httpapi.WebhookPublisher].

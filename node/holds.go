@@ -142,7 +142,7 @@ func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) erro
 
 // sendHolds has the cluster decide the pieces of a request with holds or a release.
 func (n *Node) sendHolds(ctx context.Context, pieces []*ingest.Piece) ([]store.Outcome, error) {
-	if err := n.take(pieces, n.proposer.Reserve); err != nil {
+	if err := n.admit(ctx, pieces); err != nil {
 		return nil, err
 	}
 	outcomes, err := n.proposer.Send(ctx, pieces)

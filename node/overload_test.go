@@ -55,7 +55,7 @@ func (p *publishers) publish(t *testing.T, number int) {
 		}
 		patience := time.Minute
 		if attempt == 0 {
-			patience = 4 * time.Second // too short for all requests to be accepted
+			patience = 2 * time.Second // too short for all requests to be accepted
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		receipts, err := p.nodes[(number+attempt)%3].publish(ctx, es)

@@ -79,8 +79,8 @@ func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error 
 }
 
 // storeEvents is publish without checkPayloads. Once the events are queued, it clears the
-// slice. The queue holds them in their stored form, so memory would otherwise contain them twice.
-// With expectsConflicts, only the receipts mention conflicts.
+// slice, even if they're rejected later. The queue holds them in their stored form, so memory would
+// otherwise contain them twice. With expectsConflicts, only the receipts mention conflicts.
 func (n *Node) storeEvents(
 	ctx context.Context, events []oncelog.Event, expectsConflicts bool,
 ) (receipts []oncelog.Receipt, err error) {
@@ -105,13 +105,11 @@ func (n *Node) storeEvents(
 		ingest.MarkUrgent(pieces)
 	}
 	receipts = ingest.NewReceipts(events)
-	begin := time.Now() // the publisher also waits during Admit
-	admit := func(pieces []*ingest.Piece) error { return n.proposer.Admit(ctx, pieces) }
-	if err := n.take(pieces, admit); err != nil {
+	if err := n.admit(ctx, pieces); err != nil {
 		n.metrics.Publish.Failed(len(events), err)
 		return nil, err
 	}
-	n.publications.Begin()
+	begin := n.publications.Begin()
 	defer func() { n.publications.End(begin, err == nil) }()
 	clear(events)
 	outcomes, err := n.proposer.Send(ctx, pieces)
@@ -160,6 +158,17 @@ func (n *Node) takesEvents() error {
 		return err
 	}
 	return n.disk.Err()
+}
+
+// continuedKey marks the context of [service.Continued].
+type continuedKey struct{}
+
+// admit reserves queue space for a request that will wait for its result.
+func (n *Node) admit(ctx context.Context, pieces []*ingest.Piece) error {
+	if ctx.Value(continuedKey{}) != nil {
+		return n.take(pieces, n.proposer.Reserve)
+	}
+	return n.take(pieces, func(pieces []*ingest.Piece) error { return n.proposer.Admit(ctx, pieces) })
 }
 
 // take reserves queue space for the pieces of a request, unless this node doesn't accept events.

@@ -48,17 +48,6 @@ func publisherOnly(t *testing.T) *Node {
 	return n
 }
 
-// After an ErrQueueFull, the events must be unchanged, because a stream publishes them again.
-func TestEventsAreWholeAfterAFullQueue(t *testing.T) {
-	t.Parallel()
-	n := publisherOnly(t)
-	n.proposer = ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1)
-	events := []oncelog.Event{someEvent("a")}
-	_, err := service{Node: n}.Publish(t.Context(), events)
-	require.ErrorIs(t, err, oncelog.ErrQueueFull)
-	require.Equal(t, []oncelog.Event{someEvent("a")}, events)
-}
-
 // largeEvents returns events of 500 bytes.
 func largeEvents(name string, n int) []oncelog.Event {
 	events := make([]oncelog.Event, n)

@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -87,13 +90,55 @@ func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
 		assert.Positive(t, rejected.Load(), "batches that were rejected")
 		assert.Greater(t, float64(stored.Load())/length.Seconds(), 600.0, "events per second")
 
-		time.Sleep(time.Minute) // the nodes forget their speed
-		requireMetricHasTheWaitForATrial(t, nodes[0].Node)
+		time.Sleep(time.Minute) // the overload ends
+		requireMetricHasTheWaitInTheQueue(t, nodes[0].Node)
 	})
 }
 
-// requireMetricHasTheWaitForATrial publishes two concurrent batches, so one has to wait for the other's result.
-func requireMetricHasTheWaitForATrial(t *testing.T, n *Node) {
+// A file that has begun can't be told to come back later, because its sender would have to start over.
+func TestAnOverloadRejectsNewBatchesButNoFileThatHasBegun(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "alone")
+		c.RequestTimeout, c.store = 10*time.Second, withDiskReads(time.Millisecond*9/10)
+		n := start(t, c)
+		require.NoError(t, n.WaitReady(t.Context()))
+		_, _, err := n.CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
+		require.NoError(t, err)
+		awaitMeter(t, n, "calls")
+		linesOf := func(events []oncelog.Event) (lines []string) {
+			for _, e := range events {
+				line, err := json.Marshal(e)
+				assert.NoError(t, err)
+				lines = append(lines, string(line))
+			}
+			return lines
+		}
+
+		var importers sync.WaitGroup
+		for i := range 16 {
+			importers.Go(func() {
+				time.Sleep(2500 * time.Millisecond)
+				post(t, n, "/publish/batch", "["+strings.Join(linesOf(backfill(i, 0)), ",")+"]")
+			})
+		}
+		var file []string
+		for batch := range 6 {
+			file = append(file, linesOf(backfill(99, batch))...)
+		}
+		status, text := post(t, n, "/publish/batch", strings.Join(file, "\n"),
+			"Content-Type", "application/x-ndjson", "Prefer", "return=summary")
+		importers.Wait()
+		require.Equal(t, http.StatusOK, status, text)
+
+		rejections := n.status().Rejections
+		require.Len(t, rejections, 1)
+		require.Equal(t, "order/queue_full", rejections[0].Topic+"/"+rejections[0].Reason)
+	})
+}
+
+// requireMetricHasTheWaitInTheQueue publishes two concurrent batches, so one has to wait for the other's result.
+func requireMetricHasTheWaitInTheQueue(t *testing.T, n *Node) {
 	t.Helper()
 	before := publishSeconds(t, n)
 	var clients sync.WaitGroup

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -31,14 +30,24 @@ func TestJoinedCallsDoNotBecomeBulk(t *testing.T) {
 			return oncelog.Event{Topic: "usage", EventID: id, Source: "api", Timestamp: time.Now(), Payload: payload}
 		}
 
-		backlog := slices.Repeat(ingest.Split([]oncelog.Event{usage("backlog", 1<<20)}, time.Now().Add(time.Hour)), 30)
-		require.NoError(t, n.proposer.Reserve(backlog))
+		var backlog [][]*ingest.Piece
+		for _, size := range []int{1 << 20, 9000} {
+			for {
+				pieces := ingest.Split([]oncelog.Event{usage("backlog", size)}, time.Now().Add(time.Hour))
+				if n.proposer.Reserve(pieces) != nil {
+					break
+				}
+				backlog = append(backlog, pieces)
+			}
+		}
 		loading, stop := context.WithCancel(ctx)
 		var bulk sync.WaitGroup
 		defer func() {
 			stop()
 			bulk.Wait()
-			_, _ = n.proposer.Send(loading, backlog) // only frees its room
+			for _, pieces := range backlog {
+				_, _ = n.proposer.Send(loading, pieces) // only frees its room
+			}
 		}()
 		for i := range 5 {
 			bulk.Go(func() { _, _ = log.Publish(loading, usage(fmt.Sprint("bulk", i), 10_000)) })

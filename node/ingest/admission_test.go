@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -25,9 +26,8 @@ type throttledLeader struct {
 	throughput atomic.Int64
 	// turn has space for the one batch that is being stored.
 	turn chan struct{}
-	// While there is no leader, away contains a channel, and all attempts wait until it is closed.
-	// Otherwise, it is nil.
-	away atomic.Pointer[chan struct{}]
+	// While there is no leader, all attempts fail immediately, as they do on a node.
+	isAway atomic.Bool
 }
 
 // throttling runs a proposer with a queue of the default size and a throttledLeader.
@@ -42,12 +42,8 @@ func throttling(t *testing.T, throughput int64, test func(t *testing.T, p *Propo
 }
 
 func (l *throttledLeader) Submit(ctx context.Context, command []byte) ([]store.Outcome, error) {
-	if away := l.away.Load(); away != nil {
-		select {
-		case <-*away:
-		case <-ctx.Done():
-			return nil, oncelog.ErrNotApplied
-		}
+	if l.isAway.Load() {
+		return nil, oncelog.ErrNotApplied
 	}
 	select {
 	case l.turn <- struct{}{}:
@@ -66,7 +62,7 @@ func (l *throttledLeader) Submit(ctx context.Context, command []byte) ([]store.O
 // crowd counts the outcomes of the requests of many clients.
 type crowd struct {
 	stored, rejected, late, failed int
-	// slowest is the longest time that a stored request took.
+	// slowest is the longest time that a stored request took, if it was sent once the overload was known.
 	slowest time.Duration
 }
 
@@ -76,14 +72,15 @@ func (c *crowd) send(t *testing.T, p *Proposer, clients int, duration time.Durat
 	t.Helper()
 	var mu sync.Mutex
 	var sending sync.WaitGroup
-	end := time.Now().Add(duration)
+	start := time.Now()
+	end := start.Add(duration)
 	for range clients {
 		sending.Go(func() {
 			for time.Now().Before(end) {
 				begin := time.Now()
-				err := request(t.Context(), p, 10*time.Second)
+				err := request(p)
 				mu.Lock()
-				c.note(err, time.Since(begin))
+				c.note(err, begin, start, end)
 				mu.Unlock()
 				if full := (*oncelog.QueueFullError)(nil); errors.As(err, &full) {
 					time.Sleep(min(full.RetryAfter, time.Until(end)))
@@ -94,11 +91,16 @@ func (c *crowd) send(t *testing.T, p *Proposer, clients int, duration time.Durat
 	sending.Wait()
 }
 
-func (c *crowd) note(err error, took time.Duration) {
+// note counts a request that was sent at begin, in a load from start to end.
+func (c *crowd) note(err error, begin, start, end time.Time) {
 	switch {
 	case err == nil:
-		c.stored++
-		c.slowest = max(c.slowest, took)
+		if time.Now().Before(end) {
+			c.stored++
+		}
+		if begin.Sub(start) > requestTimeout {
+			c.slowest = max(c.slowest, time.Since(begin))
+		}
 	case errors.Is(err, oncelog.ErrQueueFull):
 		c.rejected++
 	case errors.Is(err, oncelog.ErrOutcomeUnknown):
@@ -109,13 +111,12 @@ func (c *crowd) note(err error, took time.Duration) {
 }
 
 // request publishes one event that fills half a batch.
-func request(ctx context.Context, p *Proposer, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+func request(p *Proposer) error {
 	piece := *halfBatch()
-	piece.deadline, _ = ctx.Deadline()
+	piece.deadline = time.Now().Add(requestTimeout)
 	piece.answer = make(chan raftfsm.BatchResult, 1)
-	return askPieces(ctx, p, []*Piece{&piece}, 1)
+	_, err := send(p, []*Piece{&piece})
+	return err
 }
 
 // halfBatch is encoded only once, because that would take most of the tests' time.
@@ -124,7 +125,7 @@ var halfBatch = sync.OnceValue(func() *Piece { return Split(events(1, halfPayloa
 var halfPayload = `{"half":"` + strings.Repeat("h", raftfsm.MaxCommandBytes/2-200) + `"}`
 
 // TestProposerRefusesWhatWouldComeTooLate sends 25 times the number of requests that keep a leader
-// busy, to leaders with different speeds. Accepted requests finish in time, no outcome is unknown,
+// busy, to leaders with different speeds. No outcome is unknown, requests are quick again once the overload is known,
 // and the leader stores the same amount as without the overload.
 func TestProposerRefusesWhatWouldComeTooLate(t *testing.T) {
 	t.Parallel()
@@ -160,9 +161,7 @@ func TestALargeRequestEndsInTimeUnderOverload(t *testing.T) {
 		sending.Go(func() { small.send(t, p, 400, 20*time.Second) })
 		sending.Go(func() {
 			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-				err := ask(ctx, p, slices.Concat(largeRequest("a"), largeRequest("b")))
-				cancel()
+				_, err := send(p, Split(slices.Concat(largeRequest("a"), largeRequest("b")), time.Now().Add(requestTimeout)))
 				if full := (*oncelog.QueueFullError)(nil); errors.As(err, &full) {
 					time.Sleep(100 * time.Millisecond) // retry sooner than requested, to get in between the small requests
 					continue
@@ -209,11 +208,9 @@ func TestALostLeaderIsNoOverload(t *testing.T) {
 				var leaders sync.WaitGroup
 				leaders.Go(func() {
 					time.Sleep(5 * time.Second)
-					back := make(chan struct{})
-					leader.away.Store(&back)
+					leader.isAway.Store(true)
 					time.Sleep(gone)
-					leader.away.Store(nil)
-					close(back)
+					leader.isAway.Store(false)
 				})
 				load.send(t, p, 32, gone+20*time.Second)
 				leaders.Wait()
@@ -243,24 +240,153 @@ func TestIdleTimeSaysNothingOfTheThroughput(t *testing.T) {
 // request is then accepted.
 func TestARejectionSaysWhenThereIsRoom(t *testing.T) {
 	t.Parallel()
-	throttling(t, 4<<20, func(t *testing.T, p *Proposer, _ *throttledLeader) {
-		new(crowd).send(t, p, 32, 10*time.Second) // measures the throughput
-		var waiting sync.WaitGroup
-		var full *oncelog.QueueFullError
-		for full == nil {
-			pieces := Split([]oncelog.Event{fullEvent()}, time.Now().Add(10*time.Second))
-			if err := p.Reserve(pieces); err != nil {
-				require.ErrorAs(t, err, &full)
-				require.ErrorIs(t, err, oncelog.ErrQueueFull)
-				break
-			}
-			waiting.Go(func() { _, _ = p.Send(t.Context(), pieces) })
+	throttling(t, 1<<20, func(t *testing.T, p *Proposer, _ *throttledLeader) {
+		var clients sync.WaitGroup
+		var rejected atomic.Int64
+		for range 45 { // which take 11 s
+			clients.Go(func() {
+				full, isFull := errors.AsType[*oncelog.QueueFullError](request(p))
+				if isFull && rejected.Add(1) == 1 {
+					time.Sleep(full.RetryAfter)
+					assert.NoError(t, request(p))
+				}
+			})
 		}
-		require.ErrorIs(t, p.CheckCapacity(0, time.Now().Add(10*time.Second)), oncelog.ErrQueueFull, "as Reserve does")
-		require.NoError(t, p.CheckCapacity(0, time.Now().Add(100*time.Second)), "a request with more time may wait longer")
-		time.Sleep(full.RetryAfter)
+		clients.Wait()
+		require.Positive(t, rejected.Load())
+	})
+}
+
+// simulate runs a test with the first node of a simulated cluster.
+func simulate(t *testing.T, h hardware, test func(*testing.T, *scene)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScene(t, h, 1)
+		defer s.stop()
+		test(t, s)
+	})
+}
+
+// burst starts clients that each send one request now.
+func (s *scene) burst(count int, request shape) (clients []*client) {
+	for i := range count {
+		clients = append(clients, &client{shape: request, timeout: requestTimeout})
+		s.start(clients[i], time.Duration(i)*time.Microsecond)
+	}
+	return clients
+}
+
+// startImporters starts clients that send batches of 1,000 events for a minute.
+func (s *scene) startImporters(count int) (importers []*client) {
+	for i := range count {
+		importers = append(importers, &client{shape: thousand, timeout: requestTimeout, until: time.Now().Add(time.Minute)})
+		s.start(importers[i], 0)
+	}
+	return importers
+}
+
+func TestImportersOnASlowStoreKeepNoWebhookOut(t *testing.T) {
+	t.Parallel()
+	for _, importers := range []int{3, 5} {
+		simulate(t, reads900, func(t *testing.T, s *scene) {
+			clients := s.startImporters(importers)
+			for range 15 {
+				time.Sleep(2 * time.Second)
+				clients = append(clients, s.burst(1, webhook)...)
+			}
+			s.sending.Wait()
+			all := resultsOf(clients...)
+			require.Equal(t, results{stored: all.attempts()}, all)
+		})
+	}
+}
+
+func TestASlowBatchDoesNotRejectTheSmallerOnesBehindIt(t *testing.T) {
+	t.Parallel()
+	simulate(t, reads900, func(t *testing.T, s *scene) {
+		slow := s.burst(2, shape{events: 4, eventBytes: 145_000}) // 5.5 s each
+		time.Sleep(time.Millisecond)
+		webhooks := s.burst(12, webhook)
+		s.sending.Wait()
+		require.Equal(t, results{stored: 1, rejected: 1}, resultsOf(slow...))
+		require.Equal(t, results{stored: 12}, resultsOf(webhooks...))
+	})
+}
+
+func TestMaximalRequestsDoNotTakeTurns(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t)
+	simulate(t, slowApply, func(t *testing.T, s *scene) {
+		clients := s.burst(4, maximal) // 5.3 s each
+		s.sending.Wait()
+		require.Equal(t, results{stored: 1, rejected: 3}, resultsOf(clients...))
+	})
+}
+
+// The second request begins before the first one is in the queue, and its later pieces then wait behind that one.
+func TestARequestThatWasOvertakenBlocksNobody(t *testing.T) {
+	t.Parallel()
+	simulate(t, slowApply, func(t *testing.T, s *scene) {
+		p := s.nodes[0]
+		overtaken, _ := s.newRequest(bulk, time.Hour)
+		require.NoError(t, p.Reserve(overtaken))
+		second := s.burst(1, maximal)
 		synctest.Wait()
-		require.NoError(t, request(t.Context(), p, 10*time.Second))
-		waiting.Wait()
+		_, err := p.Send(t.Context(), overtaken)
+		require.NoError(t, err)
+		s.sending.Wait()
+		require.Equal(t, results{stored: 1}, resultsOf(second...))
+	})
+}
+
+func TestAnOverloadSparesWhatWasReservedAndEndsWithItsLoad(t *testing.T) {
+	t.Parallel()
+	simulate(t, reads900, func(t *testing.T, s *scene) {
+		p := s.nodes[0]
+		s.startImporters(16)
+		time.Sleep(9 * time.Second)
+		require.ErrorIs(t, p.CheckCapacity(0, time.Now().Add(requestTimeout)), oncelog.ErrQueueFull)
+		for range 10 {
+			pieces, _ := s.newRequest(thousand, requestTimeout)
+			require.NoError(t, p.Reserve(pieces))
+			_, err := p.Send(t.Context(), pieces)
+			require.NoError(t, err)
+		}
+		s.awaitIdle()
+		time.Sleep(4 * time.Second)
+		next := s.burst(5, thousand)
+		s.sending.Wait()
+		require.Equal(t, results{stored: 5}, resultsOf(next...))
+	})
+}
+
+func TestAnImpatientClientProvesNoOverload(t *testing.T) {
+	t.Parallel()
+	simulate(t, reads900, func(t *testing.T, s *scene) {
+		importers := s.startImporters(4)
+		impatient := &client{shape: webhook, timeout: time.Second, until: time.Now().Add(time.Minute)}
+		s.start(impatient, time.Second)
+		s.sending.Wait()
+		require.Positive(t, resultsOf(impatient).rejected)
+		require.Zero(t, resultsOf(importers...).rejected)
+	})
+}
+
+func TestWithoutALeaderPromisesAreImmediateAndOtherRequestsLearnTheReason(t *testing.T) {
+	t.Parallel()
+	simulate(t, reads900, func(t *testing.T, s *scene) {
+		s.term.Load().sequencer.Close()
+		defer s.elect()
+		waiting := s.burst(20, thousand)
+		s.sending.Wait()
+		for _, c := range waiting[1:] { // the first one is in flight
+			require.ErrorIs(t, c.sent[0].err, oncelog.ErrNotApplied)
+			require.ErrorContains(t, c.sent[0].err, "shutting down")
+		}
+		begun := time.Now()
+		promised := s.burst(50, asyncThousand)
+		s.sending.Wait()
+		require.Equal(t, results{stored: 50}, resultsOf(promised...))
+		require.Less(t, time.Since(begun), time.Millisecond)
 	})
 }

@@ -41,26 +41,21 @@
 // These rules keep small requests from waiting behind bulk:
 //   - A request is a check if it's one piece below 64 KiB with limits, holds or [MarkUrgent]. Checks are small, and so
 //     are other requests below 8 KiB. A node marks its commands with their class (class.go).
-//   - In a Proposer, small and large requests have separate queues, each with its own batches in flight and
-//     its own estimate of the wait. Small requests have a reserve of memory. Beyond that, they must leave room
-//     for the retry of a large request that didn't fit (admission.go).
-//   - A small request only waits for the large promised requests that its node has accepted earlier. If it
-//     would time out behind them, it's rejected.
+//   - In a Proposer, small and large requests have separate queues, each with its own batches in flight. Small requests
+//     have a reserve of memory. Beyond that, they must leave room for the retry of a large request that didn't fit (memory.go).
+//   - A small request only waits for the large promised requests that its node has accepted earlier.
 //   - All queues share the numbers of their batches. If many batches overtake a large one, they pause for a
 //     moment, so that the numbers last.
 //   - For a second after each check, the Sequencer gives small commands a track of their own, which follows the
 //     rules above. Large commands are then paced instead, unless the followers are far away: the state machine
 //     gets one entry at a time, and rests after each (pacing.go). So a check waits for about one large entry.
-//   - Pacing slows bulk down, so a node that gets checks rejects excess bulk sooner.
 //
-// These rules protect a slow state machine, which may have to read the disk for each new event:
-//   - Each node measures how fast it applies large entries. The limits above are in bytes, and shrink with that rate: a
-//     batch or an entry has at most a quarter of a second of work, unless it's one piece, and the log about a second (rate.go).
-//   - Until that rate is known, only the first large requests go to the leader. The others wait for their result, and are
-//     then accepted or rejected (trial.go). So are small requests behind promises. This costs the first burst after an
-//     idle time a commit or two, even on a fast state machine.
-//   - A node only rejects a request because of that rate once it has timed two writes and one of its own batches, or once
-//     the request has waited for half of its time. If the state machine is merely busy, a burst of up to 4 MiB may wait that long.
+// A slow state machine may have to read the disk for each new event. So each node measures how fast it applies large
+// entries, and the limits above shrink with that rate: a batch or an entry has at most a quarter of a second of work,
+// unless it's one piece, and the log about a second (rate.go). Until the rate is known, one large batch goes ahead, which
+// costs the first burst after an idle time a commit or two.
+//
+// All other requests wait on their own node. admission.go has the rules for rejecting them, and an example.
 //
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request
@@ -72,8 +67,8 @@
 //     new number while it waits for disk space.
 //   - An [oncelog.ErrNotApplied] or [oncelog.ErrDiskFull] means that the events aren't stored and never
 //     will be. If they may have been stored, the error is an [oncelog.ErrOutcomeUnknown].
-//   - The memory for events and operations is bounded. A request that doesn't fit, or that would probably
-//     wait too long, fails with an [oncelog.ErrQueueFull]: immediately, or at the end of a trial.
+//   - The memory for events and operations is bounded. A request that doesn't fit, or that has waited for too
+//     long, fails with an [oncelog.ErrQueueFull]. Nothing of it has left the node then.
 //
 // The package doesn't validate events. The function passed to [NewProposer] finds and contacts the
 // leader, and the function passed to [NewSequencer] commits entries. Package raftfsm makes sure

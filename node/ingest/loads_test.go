@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// knownLoad is a mix of bulk and checks that the rules for pacing and admission must handle. No request may ever fail.
+// knownLoad is a mix of bulk and checks that the rules for pacing and admission must handle. No check may ever fail.
 type knownLoad struct {
 	name string
 	hardware
@@ -35,7 +35,10 @@ type knownLoad struct {
 
 	// isExcessive means that some bulk must be rejected. Otherwise, none may be.
 	isExcessive bool
-	// rejectsChecks is the same for checks, which can't overtake async bulk.
+	// timeouts is how many large requests may time out at the start. A node's first batch doesn't show yet how long the
+	// next one will wait for those of the other nodes.
+	timeouts int
+	// rejectsChecks is like isExcessive, for checks, which can't overtake async bulk.
 	rejectsChecks bool
 	// leastPercent is how much of the state machine's time bulk must get, and slowestCheck bounds the 90th percentile.
 	leastPercent int
@@ -86,19 +89,20 @@ func (l knownLoad) run(t *testing.T) (large, checks *tally) {
 	return large, checks
 }
 
+var (
+	// thousand has the size of 1,000 small events, and hundred of 100.
+	thousand = shape{events: 4, eventBytes: 29_000}
+	hundred  = shape{events: 1, eventBytes: 11_600}
+	// On these machines, each new event costs a disk read, which allows 900 or 500 of them a second.
+	reads900 = hardware{sync: time.Millisecond, applyRate: 105_000}
+	reads500 = hardware{sync: time.Millisecond, applyRate: 58_000}
+	quick    = hardware{sync: time.Millisecond, applyRate: 8 << 20}
+	// A publisher of these gets 202, and doesn't wait.
+	asyncThousand = shape{events: 4, eventBytes: 29_000, isAsync: true}
+)
+
 func knownLoads() []knownLoad {
 	const ms, s = time.Millisecond, time.Second
-	var (
-		// thousand has the size of 1,000 small events, and hundred of 100.
-		thousand = shape{events: 4, eventBytes: 29_000}
-		hundred  = shape{events: 1, eventBytes: 11_600}
-		// On these machines, each new event costs a disk read, which allows 900 or 500 of them a second.
-		reads900 = hardware{sync: ms, applyRate: 105_000}
-		reads500 = hardware{sync: ms, applyRate: 58_000}
-		quick    = hardware{sync: ms, applyRate: 8 << 20}
-		// A publisher of these gets 202, and doesn't wait.
-		asyncThousand = shape{events: 4, eventBytes: 29_000, isAsync: true}
-	)
 	stall := func(d time.Duration) func(*simCluster) {
 		return func(c *simCluster) { c.stall.Store(int64(d)) }
 	}
@@ -109,6 +113,11 @@ func knownLoads() []knownLoad {
 	bulkAtAnotherNode := func(c *simCluster) {
 		for range recentSamples {
 			c.publish(c.nodes[1], bulk, new(tally), time.Now())
+		}
+	}
+	bulkAtFirstNode := func(c *simCluster) {
+		for range recentSamples {
+			c.publish(c.nodes[0], thousand, new(tally), time.Now())
 		}
 	}
 	return []knownLoad{
@@ -142,11 +151,11 @@ func knownLoads() []knownLoad {
 		},
 		{
 			name: "disk reads, and a new leader", hardware: reads900, publishers: 16, large: thousand, checks: 5,
-			fault: (*simCluster).elect, length: 30 * s, isExcessive: true, leastPercent: 66, slowestCheck: 2 * s,
+			fault: (*simCluster).elect, length: 60 * s, isExcessive: true, leastPercent: 66, slowestCheck: 2 * s,
 		},
 		{
 			name: "slower disk reads", hardware: reads500, publishers: 16, large: thousand, checks: 5, length: 60 * s,
-			isExcessive: true, leastPercent: 66, slowestCheck: 3 * s,
+			isExcessive: true, timeouts: 1, leastPercent: 66, slowestCheck: 3 * s,
 		},
 		{
 			name: "faster disk reads", hardware: hardware{sync: ms, applyRate: 330_000}, publishers: 48, large: thousand,
@@ -234,6 +243,10 @@ func knownLoads() []knownLoad {
 			isAtOneNode: true, isBurst: true, checks: 5, length: 30 * s, rejectsChecks: true, slowestCheck: 10 * s,
 		},
 		{
+			name: "disk reads, and async bulk that keeps coming", hardware: reads900, prepare: bulkAtFirstNode, publishers: 4,
+			large: asyncThousand, isAtOneNode: true, checks: 5, length: 60 * s, isExcessive: true, leastPercent: 66, slowestCheck: 8 * s,
+		},
+		{
 			name: "a quick machine, and async bulk", hardware: quick, prepare: stall(500 * ms), publishers: 48, large: asyncThousand,
 			isBurst: true, checks: 20, length: 2 * s, slowestCheck: 2 * s,
 		},
@@ -252,7 +265,7 @@ func TestKnownLoadsOfBulkAndChecks(t *testing.T) {
 			t.Logf("bulk gets %d%% of the time, with %d rejections", percent, large.rejected)
 			assert.Zero(t, checks.failed, "checks that have failed, next to %d others", len(checks.waits))
 			assert.Equal(t, l.rejectsChecks, checks.rejected > 0, "whether checks are rejected")
-			assert.Zero(t, large.failed, "large requests that have timed out")
+			assert.LessOrEqual(t, large.failed, l.timeouts, "large requests that have timed out")
 			assert.Equal(t, l.isExcessive, large.rejected > 0, "whether bulk is rejected")
 			assert.GreaterOrEqual(t, percent, l.leastPercent)
 			if l.slowestBatch > 0 && assert.Len(t, large.waits, l.publishers) {

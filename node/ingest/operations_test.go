@@ -129,19 +129,17 @@ func TestOperationsHaveALimitOfTheirOwn(t *testing.T) {
 		defer cancel()
 		require.NoError(t, operate(ctx, p, o))
 
-		waiting := []*Piece{{operations: []raftfsm.Operation{o}, deadline: time.Now().Add(time.Minute)}}
+		var waiting []*Piece
 		var err error
-		taken := 0
-		for ; err == nil; taken++ {
-			err = p.Reserve(waiting)
+		for err == nil {
+			waiting = append(waiting, &Piece{operations: []raftfsm.Operation{o}, deadline: time.Now().Add(time.Minute)})
+			err = p.Reserve(waiting[len(waiting)-1:])
 		}
 		var full *oncelog.QueueFullError
 		require.ErrorAs(t, err, &full)
 		require.Positive(t, full.RetryAfter)
 		require.LessOrEqual(t, p.PendingBytes(), int64(operationBytes))
-		for range taken - 1 {
-			p.drop(waiting)
-		}
+		p.drop(waiting[:len(waiting)-1], oncelog.ErrNotApplied)
 		require.NoError(t, operate(ctx, p, o))
 	})
 }

@@ -39,6 +39,8 @@ type queue struct {
 	//
 	// Invariant: pending is at most limit.
 	pending, limit int64
+	// waiting is the part of pending that belongs to requests of which nothing has left the queue.
+	waiting int64
 	// batches is the number of batches in flight, and inFlight the total size of their pieces.
 	// carried is the number of these pieces, without the batches that have to be retried.
 	batches, maxBatches int
@@ -48,8 +50,12 @@ type queue struct {
 	// stored batch ended within a second of quickAt.
 	quickAt time.Time
 	isNear  bool
-	// admission uses each finished batch to measure how fast pieces are stored.
-	admission admission
+	// stored is the total size of the batches that were stored. lastStored is the size of the last one, and proven
+	// the rate that it has shown.
+	stored, lastStored int64
+	proven             datedRate
+	// overloadedAt is when an overload was last proved. retryAt is the turn of the last rejected client.
+	overloadedAt, retryAt time.Time
 	// begunAt is when the last batch left the queue.
 	begunAt time.Time
 	// changed is signaled when nextBatch may be able to continue. alarm does that after a pause.
@@ -93,9 +99,19 @@ func (q *queue) ready() int {
 	return q.indexOf(q.promises[0])
 }
 
-// isBehindPromise reports whether a piece has to wait for a promise.
-func (q *queue) isBehindPromise(piece *Piece) bool {
-	return len(q.promises) > 0 && q.promises[0] < piece.request
+// remove takes a piece out of the queue. It returns false if the piece is already in a batch, or has a result.
+func (q *queue) remove(piece *Piece) bool {
+	i := slices.Index(q.pieces, piece)
+	if i >= 0 {
+		q.pieces = slices.Delete(q.pieces, i, i+1)
+	}
+	return i >= 0
+}
+
+// endWait records that a piece has left the queue, or never will. If it's the first one, its request no longer waits.
+func (q *queue) endWait(piece *Piece) {
+	q.waiting -= sizeOf(piece.whole)
+	piece.whole = nil
 }
 
 // indexOf returns the index that a request's piece has or would have.
@@ -131,6 +147,9 @@ func (q *queue) dequeue(most int) []*Piece {
 		}
 	}
 	pieces := slices.DeleteFunc(slices.Clone(q.pieces[:n]), isOther)
+	for _, piece := range pieces {
+		q.endWait(piece)
+	}
 	// The array outlives the batch, and would keep its events in memory.
 	clear(q.pieces[:n])
 	// The passed pieces return to the front, because enqueue relies on the order by request.
@@ -144,7 +163,7 @@ func (q *queue) dequeue(most int) []*Piece {
 func (q *queue) check() {
 	switch {
 	case !invariant.Enabled:
-	case q.inFlight < 0, q.pending < q.inFlight, q.pending > q.limit, len(q.pieces) > 0 && q.pending == q.inFlight,
+	case q.inFlight < 0, q.waiting < 0, q.pending < q.waiting+q.inFlight, q.pending > q.limit, len(q.pieces) > 0 && q.pending == q.inFlight,
 		q.batches < 0, q.batches > q.maxBatches, (q.batches == 0) != (q.inFlight == 0),
 		q.carried < 0, q.carried > 0 && q.batches == 0:
 		panic(fmt.Sprintf("proposer: %d pieces are waiting, %d batches in flight with %d bytes, %d of at most %d bytes pending",

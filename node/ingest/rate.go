@@ -25,9 +25,6 @@ const (
 	recentSamples = 4
 	// rateMemory is how long a rate lasts without a new sample. The next load may have other events, or meet a colder cache.
 	rateMemory = 10 * time.Second
-	// slowRate separates a slow state machine from one whose CPU is merely busy. At that rate, lightLoadBytes take about
-	// as long as the default timeout.
-	slowRate rate = 400 << 10
 )
 
 // rate is in bytes per second.

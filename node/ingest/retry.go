@@ -170,7 +170,7 @@ func (p *Proposer) markRetried(b *batch, cause error) {
 	q := p.queueOf(b.pieces[0])
 	q.carried -= b.carried
 	b.carried = 0
-	if q == &p.large && notApplied(cause) {
+	if q != &p.operations && notApplied(cause) {
 		p.obstacle = cause
 	}
 	p.wake()

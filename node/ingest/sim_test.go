@@ -56,8 +56,10 @@ type simCluster struct {
 	busy   atomic.Int64
 	// rates has what each node measures. The last one leads.
 	rates [3]ApplyRate
-	// stall is a time.Duration that delays the state machine's next write.
-	stall atomic.Int64
+	// stall is a time.Duration that delays the state machine's next write. slowdown adds a multiple of its time to each.
+	stall, slowdown atomic.Int64
+	// submitted counts the commands that a Sequencer has yet to finish.
+	submitted atomic.Int64
 
 	toDisk, toApply chan *simEntry
 	// running has the Proposers, leading the Sequencers and their calls, and stages the log's goroutines.
@@ -159,7 +161,9 @@ func (c *simCluster) submit(ctx context.Context, command []byte) ([]store.Outcom
 		return nil, oncelog.ErrDiskFull
 	}
 	result, term := make(chan raftfsm.BatchResult, 1), c.term.Load()
+	c.submitted.Add(1)
 	c.leading.Go(func() {
+		defer c.submitted.Add(-1)
 		outcomes, err := term.sequencer.Submit(slices.Clone(command))
 		result <- raftfsm.BatchResult{Outcomes: outcomes, Err: err}
 	})
@@ -204,7 +208,7 @@ func (c *simCluster) write() {
 func (c *simCluster) apply() {
 	for first := range c.toApply {
 		group, bytes := groupOf(first, c.toApply)
-		took := c.timeToApply(bytes) + time.Duration(c.stall.Swap(0))
+		took := c.timeToApply(bytes)*time.Duration(1+c.slowdown.Load()) + time.Duration(c.stall.Swap(0))
 		time.Sleep(took)
 		c.busy.Add(int64(took))
 		c.noteApplied(bytes, took)

@@ -21,7 +21,7 @@ const (
 	// flight.
 	farShare = 8
 	// If the followers are far away, unmeasuredEntries can be in flight before the rate is known. Otherwise, each node's
-	// trial could wait for another's round trip.
+	// first batch could wait for another's round trip.
 	unmeasuredEntries = 3
 )
 

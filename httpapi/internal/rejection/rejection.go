@@ -36,19 +36,18 @@ func InTopic(err error, topic string) error {
 	return &topicError{err, topic}
 }
 
-// OfEvents is like [InTopic] with the topic of the first event that the error names, or else of the first event.
-func OfEvents(err error, events []oncelog.Event) error {
-	if err == nil || len(events) == 0 {
-		return err
+// OfEvents is like [InTopic] with the topic of the first event that the error names, or else with a default topic.
+func OfEvents(err error, events []oncelog.Event, topic string) error {
+	if err == nil {
+		return nil
 	}
-	first := 0
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok && len(invalid.Fields) > 0 {
 		index, _, _ := strings.Cut(strings.TrimPrefix(invalid.Fields[0].Pointer, "/"), "/")
 		if i, err := strconv.Atoi(index); err == nil && i >= 0 && i < len(events) {
-			first = i
+			topic = events[i].Topic
 		}
 	}
-	return InTopic(err, events[first].Topic)
+	return InTopic(err, topic)
 }
 
 // Like returns err with the topic of another error.

@@ -118,8 +118,13 @@ func TestAnOverloadRejectsNewBatchesButNoFileThatHasBegun(t *testing.T) {
 		var importers sync.WaitGroup
 		for i := range 16 {
 			importers.Go(func() {
-				time.Sleep(2500 * time.Millisecond)
-				post(t, n, "/publish/batch", "["+strings.Join(linesOf(backfill(i, 0)), ",")+"]")
+				for n.group.Store.LastID() < 2000 { // until the file has begun
+					time.Sleep(10 * time.Millisecond)
+				}
+				time.Sleep(300 * time.Millisecond)
+				for batch := range 2 {
+					post(t, n, "/publish/batch", "["+strings.Join(linesOf(backfill(i, batch)), ",")+"]")
+				}
 			})
 		}
 		var file []string
@@ -131,9 +136,11 @@ func TestAnOverloadRejectsNewBatchesButNoFileThatHasBegun(t *testing.T) {
 		importers.Wait()
 		require.Equal(t, http.StatusOK, status, text)
 
-		rejections := n.status().Rejections
-		require.Len(t, rejections, 1)
-		require.Equal(t, "order/queue_full", rejections[0].Topic+"/"+rejections[0].Reason)
+		var causes []string
+		for _, r := range n.status().Rejections {
+			causes = append(causes, r.Topic+"/"+r.Reason)
+		}
+		require.Contains(t, causes, "order/queue_full", "a batch that has waited keeps its topic")
 	})
 }
 

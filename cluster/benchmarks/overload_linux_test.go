@@ -4,24 +4,31 @@ package benchmarks
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 // From a few publishers to far more than three nodes can serve. Each turn has a new cluster.
 func BenchmarkOverload(b *testing.B) {
 	now, earlier := nodetest.Program(b), earlierProgram(b)
-	for _, load := range []struct{ publishers, batch int }{
-		{6, 1}, {96, 1}, {500, 1}, {6, 1000}, {96, 1000}, {500, 1000}, {500, 5000},
+	for _, load := range []bulkLoad{
+		{publishers: 6, batch: 1}, {publishers: 96, batch: 1}, {publishers: 500, batch: 1},
+		{publishers: 6, batch: 1000}, {publishers: 96, batch: 1000}, {publishers: 500, batch: 1000},
+		{publishers: 500, batch: 5000},
 	} {
-		b.Run(fmt.Sprintf("%dx%d", load.publishers, load.batch), func(b *testing.B) {
-			compareVersions(b, now, earlier, func(b *testing.B, program string) turnResult {
-				s := startSubject(b, program, 3)
-				defer s.discard(b)
-				return s.throughput(b, load.publishers, load.batch, client.WithoutPreferringLeader())
-			})
-		})
+		b.Run(fmt.Sprintf("%dx%d", load.publishers, load.batch), func(b *testing.B) { compareVersions(b, now, earlier, load.measure) })
 	}
+}
+
+// measure runs a load for a turn, on a new cluster without meters.
+func (load bulkLoad) measure(b *testing.B, program string) turnResult {
+	transport := &http.Transport{MaxIdleConnsPerHost: load.publishers}
+	s := biller{startSubject(b, program, 3), &http.Client{Transport: transport}}
+	defer s.discard(b)
+	defer transport.CloseIdleConnections()
+	result := s.bulkTurn(b, load)
+	result["MiB-peak"] = s.peakMiB(b)
+	return result
 }

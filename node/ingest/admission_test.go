@@ -287,16 +287,17 @@ func (s *scene) startImporters(count int) (importers []*client) {
 
 func TestImportersOnASlowStoreKeepNoWebhookOut(t *testing.T) {
 	t.Parallel()
-	for _, importers := range []int{3, 5} {
+	for _, importers := range []int{3, 5, 16} {
 		simulate(t, reads900, func(t *testing.T, s *scene) {
-			clients := s.startImporters(importers)
-			for range 15 {
-				time.Sleep(2 * time.Second)
-				clients = append(clients, s.burst(1, webhook)...)
+			s.startImporters(importers)
+			time.Sleep(requestTimeout)
+			var webhooks []*client
+			for range 30 {
+				time.Sleep(1500 * time.Millisecond)
+				webhooks = append(webhooks, s.burst(1, webhook)...)
 			}
 			s.sending.Wait()
-			all := resultsOf(clients...)
-			require.Equal(t, results{stored: all.attempts()}, all)
+			require.Equal(t, results{stored: 30}, resultsOf(webhooks...), "next to %d importers", importers)
 		})
 	}
 }
@@ -316,11 +317,18 @@ func TestASlowBatchDoesNotRejectTheSmallerOnesBehindIt(t *testing.T) {
 func TestMaximalRequestsDoNotTakeTurns(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
-	simulate(t, slowApply, func(t *testing.T, s *scene) {
-		clients := s.burst(4, maximal) // 5.3 s each
-		s.sending.Wait()
-		require.Equal(t, results{stored: 1, rejected: 3}, resultsOf(clients...))
-	})
+	for _, applyRate := range []int{2_000_000, 3_100_000} { // 8.3 or 5.4 s for each request
+		simulate(t, hardware{sync: time.Millisecond, applyRate: applyRate}, func(t *testing.T, s *scene) {
+			for range 2 { // the second time, the node knows its speed
+				clients := s.burst(2, shape{events: 64, eventBytes: 260_000}) // in eight full pieces
+				time.Sleep(time.Millisecond)
+				s.stall.Store(0) // decoding would make the first piece look slower than the others
+				s.sending.Wait()
+				require.Equal(t, results{stored: 1, rejected: 1}, resultsOf(clients...))
+				time.Sleep(time.Second)
+			}
+		})
+	}
 }
 
 // The second request begins before the first one is in the queue, and its later pieces then wait behind that one.
@@ -357,6 +365,19 @@ func TestAnOverloadSparesWhatWasReservedAndEndsWithItsLoad(t *testing.T) {
 		next := s.burst(5, thousand)
 		s.sending.Wait()
 		require.Equal(t, results{stored: 5}, resultsOf(next...))
+	})
+}
+
+// Each node only has room for one of these batches at a time, because the three take turns.
+func TestAnImporterDoesNotKeepItsPlaceForever(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScene(t, reads900, 3)
+		importers := s.startImporters(18)
+		s.stop()
+		for _, c := range importers {
+			require.Less(t, resultsOf(c).stored, 12, "of about 18 batches that its node stores")
+		}
 	})
 }
 

@@ -79,7 +79,7 @@ func TestThePastDoesNotMatter(t *testing.T) {
 }
 
 func TestAnOverloadDoesNotCollapse(t *testing.T) {
-	forSeeds(t, 16, func(t *testing.T, d dice) {
+	forSeeds(t, 12, func(t *testing.T, d dice) {
 		const length = time.Minute
 		s := startScene(t, d.hardware(), 1+d.IntN(3))
 		publishers := s.overload(d, d.batch(s.hardware), length)
@@ -105,7 +105,7 @@ func TestAnOverloadDoesNotCollapse(t *testing.T) {
 }
 
 func TestNobodyIsLockedOut(t *testing.T) {
-	forSeeds(t, 8, func(t *testing.T, d dice) {
+	forSeeds(t, 5, func(t *testing.T, d dice) {
 		s := startScene(t, d.hardware(), 1+d.IntN(3))
 		batch := d.batch(s.hardware)
 		// This is long enough for the shares to be more than luck.

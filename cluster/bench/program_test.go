@@ -13,8 +13,8 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
-// The case "sustained" measures the middle of its load. The case "overload" fails if no request was
-// rejected, because then there was no overload.
+// The case "sustained" measures the middle of its load. The case "overload" fails if its events are too
+// few for an overload.
 func TestSustainedLoadIsMeasured(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()

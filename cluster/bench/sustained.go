@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// crowd is the number of concurrent batches in the case "overload". That's more than the nodes
-	// can store in time.
+	// crowd is the number of concurrent batches in the case "overload". That's so many that they
+	// have to wait, or are rejected.
 	crowd = 400
 	// sustainedTimes is how many times more events these cases publish than the other cases with
 	// batches, so that flushes, compactions and rejected batches affect the result.
@@ -24,7 +24,8 @@ func overloading(ctx context.Context, t *trial) (measured, error) {
 	if err != nil {
 		return m, err
 	}
-	if m.Refused == 0 {
+	// A node that lets all requests wait is overloaded too, if there were enough events for each publisher.
+	if m.Refused == 0 && m.Count < crowd*batchSize {
 		return m, fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
 	}
 	return m, nil
@@ -45,7 +46,7 @@ func pace(ctx context.Context, m *loadgen.Meter, from, to int64) (float64, error
 
 // sustaining returns a case that publishes for a long time with the given number of concurrent
 // requests. It measures from the end of the first fifth of the events to the end of the third. By
-// then, an overloaded node has rejected requests, and all publishers are still active.
+// then, an overloaded node's queue has filled up, and all publishers are still active.
 func sustaining(concurrency int) func(context.Context, *trial) (measured, error) {
 	return func(ctx context.Context, t *trial) (measured, error) {
 		acks := new(loadgen.Meter)

@@ -109,7 +109,7 @@ func TestAnOverloadRejectsNewBatchesButNoFileThatHasBegun(t *testing.T) {
 		linesOf := func(events []oncelog.Event) (lines []string) {
 			for _, e := range events {
 				line, err := json.Marshal(e)
-				assert.NoError(t, err)
+				require.NoError(t, err)
 				lines = append(lines, string(line))
 			}
 			return lines

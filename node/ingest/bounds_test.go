@@ -19,7 +19,7 @@ import (
 // These tests check the bounds that admission.go states, with random machines and loads on virtual time. Each load also
 // checks the guarantees of the package (see scene.stop).
 
-// forSeeds runs a test with some number of seeds. RAPID_CHECKS=10000 tries a hundred times as many.
+// forSeeds runs a test with some number of seeds. RAPID_CHECKS=1000 multiplies that number by ten.
 func forSeeds(t *testing.T, seeds int, test func(*testing.T, dice)) {
 	t.Helper()
 	t.Parallel()

@@ -65,7 +65,8 @@ func TestThePastDoesNotMatter(t *testing.T) {
 
 		s := startScene(t, h, 1)
 		s.slowdown.Store(int64(oneOf(d, 0, 3, 30)))
-		time.AfterFunc(d.duration(time.Second), func() { s.stall.Add(int64(oneOf(d, 0, time.Second, 12*time.Second))) })
+		stall := oneOf(d, 0, time.Second, 12*time.Second)
+		time.AfterFunc(d.duration(time.Second), func() { s.stall.Add(int64(stall)) })
 		for _, c := range d.clientsWith(h, oneOf(d, time.Second, 15*time.Second), requestTimeout) {
 			c.until = time.Now().Add(3 * time.Second)
 			s.start(c, 0)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// crowd is the number of concurrent batches in the case "overload". That's so many that they
-	// have to wait, or are rejected.
+	// crowd is the number of concurrent batches in the case "overload". That's enough to make
+	// them wait, or be rejected.
 	crowd = 400
 	// sustainedTimes is how many times more events these cases publish than the other cases with
 	// batches, so that flushes, compactions and rejected batches affect the result.

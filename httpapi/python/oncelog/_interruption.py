@@ -1,4 +1,4 @@
-"""Distinguishes a handler that was ended from outside from one that has ended itself."""
+"""Distinguishes a handler that was ended from outside from a handler that ended itself."""
 from __future__ import annotations
 
 import asyncio

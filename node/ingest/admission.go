@@ -32,7 +32,7 @@ import (
 // A promised request can't be rejected later, so it's the only kind that depends on an estimate (mostPromised).
 //
 // bounds_test.go checks what follows from these rules: work that takes under half of the timeout isn't rejected, an idle
-// node forgets the past, an overload doesn't collapse, and nobody is locked out.
+// node forgets the past, one stall is no overload, an overload doesn't collapse, and nobody is locked out.
 
 const (
 	// A request stops waiting when only 1/lastShare of its time is left.
@@ -45,6 +45,8 @@ const (
 	// Rejected clients return at most retryGap apart, but not before minRetryAfter.
 	retryGap      = 250 * time.Millisecond
 	minRetryAfter = time.Second
+	// A batch that takes stallFactor times as long as the one before may have stalled.
+	stallFactor = 10
 	// blindBytes is how much a node promises without knowing its speed.
 	blindBytes = 10 << 20
 )
@@ -121,9 +123,10 @@ func (q *queue) hasBacklog(now time.Time) bool {
 // mostPromised returns how much may be pending ahead of a new promise: half of a timeout's work, because later requests
 // must wait for all of it. The caller must hold mu.
 func (p *Proposer) mostPromised(q *queue, timeout time.Duration, now time.Time) int64 {
-	// The last batch may have been tiny, or have waited for an election. Only the state machine can prove that it's slow.
+	// The last batch may have been tiny, or have waited for an election. Only the state machine can prove that it's slow,
+	// and it only measures large entries.
 	least := int64(blindBytes)
-	if p.ApplyRate.isConfirmed(now) {
+	if q == &p.large && p.ApplyRate.isConfirmed(now) {
 		least = p.ApplyRate.recent(now).bytesIn(lightTime, blindBytes)
 	}
 	return max(least, q.proven.recent(now).bytesIn(timeout/2, q.limit))

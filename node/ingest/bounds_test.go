@@ -79,6 +79,33 @@ func TestThePastDoesNotMatter(t *testing.T) {
 	})
 }
 
+func TestOneStallIsNoOverload(t *testing.T) {
+	forSeeds(t, 20, func(t *testing.T, d dice) {
+		const length = 15 * time.Second
+		s := startScene(t, hardware{sync: oneOf(d, time.Millisecond, 15*time.Millisecond), applyRate: 8 << 20}, 1+d.IntN(3))
+		var clients []*client
+		for _, request := range []shape{single, check, webhook, {events: 4, eventBytes: 9000}} {
+			clients = append(clients, s.probe(d, request, 200, length)...)
+		}
+		stall := requestTimeout/2 + d.duration(requestTimeout/4)
+		time.AfterFunc(3*time.Second, func() { s.stall.Add(int64(stall)) })
+		s.stop()
+		assert.Equal(t, results{stored: len(clients)}, resultsOf(clients...))
+	})
+}
+
+// The state machine's rate is only measured for large entries, and small promises soon end whatever it is.
+func TestSmallPromisesAreAcceptedNextToSlowBulk(t *testing.T) {
+	forSeeds(t, 5, func(t *testing.T, d dice) {
+		s := startScene(t, hardware{sync: time.Millisecond, applyRate: 105_000}, 1)
+		s.start(&client{shape: shape{events: 4, eventBytes: 29_000}, timeout: requestTimeout, until: time.Now().Add(8 * time.Second)}, 0)
+		time.Sleep(4*time.Second + d.duration(time.Second))
+		promises := s.probe(d, shape{events: 1, eventBytes: 2000, isAsync: true}, 200, 400*time.Millisecond)
+		s.stop()
+		assert.Equal(t, results{stored: len(promises)}, resultsOf(promises...))
+	})
+}
+
 func TestAnOverloadDoesNotCollapse(t *testing.T) {
 	forSeeds(t, 12, func(t *testing.T, d dice) {
 		const length = time.Minute

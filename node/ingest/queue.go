@@ -50,9 +50,10 @@ type queue struct {
 	// stored batch ended within a second of quickAt.
 	quickAt time.Time
 	isNear  bool
-	// stored is the total size of the batches that were stored. lastStored is the size of the last one, and proven
-	// the rate that it has shown.
+	// stored is the total size of the batches that were stored. lastStored is the size of the last one, lastTrip
+	// its time in flight, and proven the rate that it has shown.
 	stored, lastStored int64
+	lastTrip           time.Duration
 	proven             datedRate
 	// overloadedAt is when an overload was last proved. retryAt is the turn of the last rejected client.
 	overloadedAt, retryAt time.Time
@@ -112,6 +113,14 @@ func (q *queue) remove(piece *Piece) bool {
 func (q *queue) endWait(piece *Piece) {
 	q.waiting -= sizeOf(piece.whole)
 	piece.whole = nil
+}
+
+// recentTrip returns lastTrip, or 0 if it's too old.
+func (q *queue) recentTrip(now time.Time) time.Duration {
+	if now.Sub(q.proven.at) > rateMemory {
+		return 0
+	}
+	return q.lastTrip
 }
 
 // indexOf returns the index that a request's piece has or would have.

@@ -80,6 +80,7 @@ func (p *Proposer) checkArrival(q *queue, first *Piece, size int64, now time.Tim
 		return err
 	}
 	if first.promised && q.pending > p.mostPromised(q, first.deadline.Sub(now), now) {
+		// Unless bulk now makes room, requests that can wait would keep out all promises.
 		q.overloadedAt = now
 		return q.reject(size, now)
 	}

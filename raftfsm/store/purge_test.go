@@ -244,8 +244,8 @@ func TestASnapshotBringsItsPurges(t *testing.T) {
 	require.NoError(t, c.Close())
 	require.Equal(t, 3, tracesOf(t, fs, all[6]))
 	require.NoError(t, follower.Swap(incoming))
-	awaitPurged(t, follower, index)
-	require.Equal(t, index, follower.AllPurged())
+	// The old generation is deleted in the background, which can take longer than the purge.
+	require.Eventually(t, func() bool { return follower.AllPurged() == index }, time.Minute, time.Millisecond)
 	require.Zero(t, tracesOf(t, fs, all[6]))
 	require.Equal(t, leader.State(), follower.State())
 }

@@ -32,7 +32,7 @@ import (
 // A promised request can't be rejected later, so it's the only kind that depends on an estimate (mostPromised).
 //
 // bounds_test.go checks what follows from these rules: work that takes under half of the timeout isn't rejected, an idle
-// node forgets the past, one stall is no overload, an overload doesn't collapse, and nobody is locked out.
+// node forgets the past, a stall isn't an overload, an overload doesn't collapse, and nobody is locked out.
 
 const (
 	// A request stops waiting when only 1/lastShare of its time is left.

@@ -83,7 +83,8 @@ func (c *Claim) confirm(a *oncelog.Ack, acked oncelog.Acked) {
 	}
 	c.shrinking = nil
 	if acked.Claim != c.Number {
-		c.Number, c.kept = acked.Claim, a.Keep
+		c.Number = acked.Claim
+		c.kept = a.Keep
 		return
 	}
 	// The number also stays if the other lanes are already free, or if events were erased. Erased events must not start.

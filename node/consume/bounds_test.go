@@ -27,7 +27,7 @@ import (
 //  3. With limited attempts, a retry starts within its pause, plus 2 s, the longest running job and earlier retries.
 //  4. A stop leaves no claim, no used attempt, no repeat and no lane behind. Each lane keeps its order.
 //
-// Each subtest is named after its seed. ONCELOG_SEED repeats them, and RAPID_CHECKS=1000 tries ten times as many.
+// Each subtest is named after its seed. ONCELOG_SEED repeats them, and RAPID_CHECKS=1000 multiplies their number by ten.
 func TestWorkersKeepTheirBounds(t *testing.T) {
 	t.Parallel()
 	seeds := testenv.NewRand(t)

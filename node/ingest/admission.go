@@ -29,7 +29,7 @@ import (
 //	9 s      They're rejected on arrival, because about 7 s of work are waiting. A webhook may still join the queue.
 //	14 s     Only 2 s of work are left, so the node accepts batches again, about as fast as it stores them.
 //
-// A promised request can't be rejected later, so it's the only kind that depends on an estimate (mostPromised).
+// A promised request can't be rejected later, so only that kind is judged by an estimate on arrival (mostPromised).
 //
 // bounds_test.go checks what follows from these rules: work that takes under half of the timeout isn't rejected, an idle
 // node forgets the past, a stall isn't an overload, an overload doesn't collapse, and nobody is locked out.
@@ -80,7 +80,7 @@ func (p *Proposer) checkArrival(q *queue, first *Piece, size int64, now time.Tim
 		return err
 	}
 	if first.promised && q.pending > p.mostPromised(q, first.deadline.Sub(now), now) {
-		// Unless bulk now makes room, requests that can wait would keep out all promises.
+		// A promise can't wait for its turn. Unless bulk is rejected now, the queue stays too long for any promise.
 		q.overloadedAt = now
 		return q.reject(size, now)
 	}

@@ -2,6 +2,7 @@ package fieldindex
 
 import (
 	"encoding/binary"
+	"iter"
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -40,6 +41,18 @@ func (x *Index) PartAt(id uint64, h *view.Horizon) Part {
 		rest.First = t.Last + 1
 	}
 	return Part{IDRange: rest, Times: layout.Always}
+}
+
+// Renew returns a part with its range's current file. While events arrive, the builder keeps replacing the newest
+// file with a longer one, and deletes the old one.
+func (x *Index) Renew(p Part, h *view.Horizon) Part {
+	if p.File == nil {
+		return p
+	}
+	if f := x.FileFor(p.File.First, h); f != nil && f.Last >= p.Last {
+		p.File = f
+	}
+	return p
 }
 
 // Find returns the events of a part that may have a value from each list of hashes. It ignores a list with more than
@@ -95,8 +108,25 @@ func (s search) find(hashes []uint64) (found Candidates, ok bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		for ; len(entries) >= EntryLen; entries = entries[EntryLen:] {
-			offset := binary.BigEndian.Uint32(entries) ^ tag
+		// Counting first saves collecting the events of a frequent value only to drop them.
+		count := 0
+		for range s.candidates(entries, tag) {
+			count++
+			if len(found)+count > s.limit {
+				return nil, false, nil
+			}
+		}
+		found = slices.AppendSeq(slices.Grow(found, count), s.candidates(entries, tag))
+	}
+	found.Sort()
+	return found, true, nil
+}
+
+// candidates yields the wanted events among a bucket's entries.
+func (s search) candidates(entries []byte, tag uint32) iter.Seq[Candidate] {
+	return func(yield func(Candidate) bool) {
+		for rest := entries; len(rest) >= EntryLen; rest = rest[EntryLen:] {
+			offset := binary.BigEndian.Uint32(rest) ^ tag
 			if offset >= MaxFileIDs { // the tags differ
 				continue
 			}
@@ -104,12 +134,9 @@ func (s search) find(hashes []uint64) (found Candidates, ok bool, err error) {
 			if id < s.ids.First || id > s.ids.Last {
 				continue
 			}
-			if len(found) == s.limit {
-				return nil, false, nil
+			if !yield(Candidate{ID: id, block: id - uint64(binary.BigEndian.Uint16(rest[4:]))}) {
+				return
 			}
-			found = append(found, Candidate{ID: id, block: id - uint64(binary.BigEndian.Uint16(entries[4:]))})
 		}
 	}
-	found.Sort()
-	return found, true, nil
 }

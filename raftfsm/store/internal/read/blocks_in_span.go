@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -74,6 +75,31 @@ func (x *spanIndex) find(r *view.Reader, sc *blockScan) error {
 	// This block may have no wanted event. But it ends the step, and tells the query how far it has got.
 	sc.firsts = false
 	sc.add(sc.at)
+	return nil
+}
+
+// skip moves a scan that follows the field index past the blocks that the time index has ruled out, if there are any.
+func (x *spanIndex) skip(r *view.Reader, sc *blockScan) error {
+	id, first := sc.at, sc.values.current.candidates.BlockOf(sc.at)
+	// The time index names a block by its first id, so it must be asked from the start of id's block on.
+	if !sc.descending {
+		sc.at = cmp.Or(first, id-min(id, layout.MaxBlockEvents))
+	}
+	if err := x.catchUp(r, sc); err != nil {
+		return err
+	}
+	switch next, isKnown := x.next(sc); {
+	case !isKnown:
+		sc.at = id
+	case len(next) == 0:
+		sc.at = 0 // the end
+	case !sc.descending:
+		sc.at = max(id, next[0])
+	case next[0] < first:
+		sc.at = min(first-1, next[0]+layout.MaxBlockEvents)
+	default:
+		sc.at = min(id, next[0]+layout.MaxBlockEvents)
+	}
 	return nil
 }
 

@@ -8,8 +8,8 @@
 //   - A list by position (events.go) gets one block after the other from a blockScan (blocks.go). That scan may use
 //     the topic index, the time index (blocks_in_span.go) or the field index (blocks_by_field.go), and jumps over
 //     removed events (blocks_kept.go). gaps.go tells the reader if retention has removed an event that it needs.
-//   - A list by timestamp (time.go) finds the next events in the time index (time_scan.go), or among the field
-//     index's candidates if they are few (time_by_field.go), and sorts them.
+//   - A list by timestamp (time.go) finds the next events in the time index (time_scan.go), and sorts them. With
+//     the field index, it takes turns between both indexes (time_by_field.go, time_parts.go).
 //   - A total is a [ParallelScan] (parallel.go). It finds its blocks first (parallel_index.go), and divides them among
 //     workers (parallel_worker.go), which read columns instead of blocks where they can (parallel_columns.go).
 //

@@ -93,6 +93,7 @@ func (l *Log) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err er
 			index.topics = p.topics
 		}
 		p.scan.times = p.times
+		p.scan.span = index
 		p.scan.index = index.find
 	case !p.open:
 		p.scan.index = topicIndex{p.topics, layout.Always, p.horizon}.find

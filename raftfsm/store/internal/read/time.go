@@ -167,12 +167,16 @@ type timeSearch struct {
 	plan plan
 	// blocks reads every block that contains a wanted event.
 	blocks scan
-	// after is the key before the first wanted event, and most how many events are wanted.
-	after sortKey
+	// start is the key before the first wanted event, and most how many events are wanted.
+	start sortKey
 	most  int
+	// after is start, or a later key if a [fieldScan] has found all events up to there.
+	after sortKey
 	// within is the span of the current block, in the direction of the query. A block with several
 	// spans is visited once per span.
 	within layout.Span
+	// known is what the field index knows about the current block.
+	known stretch
 	// found contains the first keys found so far, in order.
 	found []sortKey
 	// rewrites is the store's value when the search started.
@@ -180,14 +184,12 @@ type timeSearch struct {
 	// patience is how many more rounds of SearchBlocks the search spends on the time index before the plan's
 	// own scan takes over. If it's 0, the search keeps its scan.
 	patience uint64
-	// These fields are only used with a filter. The search has examined all events up to the key
-	// examined. credit is how many more steps it has made since that key passed after than
-	// before. paused means that the search has ended at examined.
+	// examined is a key up to which the search has examined all events. It only moves if the query selects by content.
 	examined sortKey
-	credit   int
-	paused   bool
-	// prefersTimeIndex means that a [candidateSearch] has fallen back to that index. It stays set for the query's later searches.
-	prefersTimeIndex bool
+	// These fields are only used with a filter. credit is how many more steps the search has made since examined passed
+	// start than before. paused means that the search has ended at examined.
+	credit int
+	paused bool
 }
 
 // searchTimes returns up to most events of a query, sorted by time. With a filter, it may return
@@ -198,13 +200,6 @@ func (l *Log) searchTimes(
 ) (found []sortKey, reached oncelog.Moment, err error) {
 	if err := l.beginSearch(search, q, most); err != nil {
 		return nil, reached, err
-	}
-	if search.mayUseFieldIndex() {
-		if err := l.searchByField(ctx, search, pace); !errors.Is(err, errPrefersTimeIndex) {
-			return search.found, reached, err
-		}
-		search.prefersTimeIndex = true
-		search.found = nil
 	}
 	if err := l.runSearch(ctx, search, pace); err != nil || !search.paused {
 		return search.found, reached, err
@@ -217,12 +212,6 @@ func (l *Log) searchTimes(
 	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).Time(), ID: search.examined.id}, nil
 }
 
-// mayUseFieldIndex reports whether a [candidateSearch] is worth a try. The plan's own scan already uses that index.
-func (s *timeSearch) mayUseFieldIndex() bool {
-	_, usesTimeIndex := s.blocks.(*timeScan)
-	return usesTimeIndex && !s.prefersTimeIndex && len(s.plan.scan.values.required) > 0
-}
-
 // pause decides after each step whether a search with a filter ends before it's complete. A rare
 // match would otherwise make it read the whole log before the reader gets any event or a place to
 // continue from.
@@ -231,14 +220,19 @@ func (s *timeSearch) mayUseFieldIndex() bool {
 // timestamps aren't sorted. So unless time is up, a search first advances for as long as it took
 // to get past them.
 func (s *timeSearch) pause(timeIsUp bool) bool {
-	if s.examined.compare(s.after) <= 0 {
+	if !s.canPause() {
 		s.credit--
 		return false
 	}
 	s.credit++
-	s.paused = timeIsUp || s.credit > 0
+	byField, usesFields := s.blocks.(*fieldScan)
+	losesEffort := usesFields && byField.isInFirstPart()
+	s.paused = timeIsUp || s.credit > 0 && !losesEffort
 	return s.paused
 }
+
+// canPause reports whether the search has a place to continue from.
+func (s *timeSearch) canPause() bool { return s.plan.filter != nil && s.examined != s.start }
 
 // beginSearch starts or restarts a search.
 func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
@@ -247,11 +241,12 @@ func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	if err != nil {
 		return err
 	}
-	*search = timeSearch{
-		plan: p, most: most, within: layout.Always, rewrites: rewrites, prefersTimeIndex: search.prefersTimeIndex,
-	}
+	var start sortKey
 	if !q.From.Timestamp.IsZero() {
-		search.after = sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
+		start = sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
+	}
+	*search = timeSearch{
+		plan: p, start: start, after: start, examined: start, most: most, within: layout.Always, rewrites: rewrites,
 	}
 	switch {
 	case p.scan == nil: // nothing can match
@@ -259,6 +254,9 @@ func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	// only cheap for an event_id, or for small topics.
 	case q.EventID == "" && (p.open || l.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
+		if len(p.scan.values.required) > 0 {
+			search.blocks = newFieldScan(search)
+		}
 		// A search with a filter must be able to pause, and only the time index tells where to continue.
 		if p.filter == nil {
 			search.patience = p.mostEvents()/SearchBlocks + 1
@@ -278,7 +276,7 @@ func (p *plan) mostEvents() uint64 {
 	return min(ids, p.log.countEvents(p.topics))
 }
 
-// endRound starts over with the plan's own scan once the time index has cost as much as that scan can. The time
+// endRound continues with the plan's own scan once the time index has cost as much as that scan can. The time
 // index knows neither topics nor ranges of ids, so it would lead a search for a rare topic through the whole log.
 func (s *timeSearch) endRound() {
 	if s.patience == 0 {
@@ -290,7 +288,7 @@ func (s *timeSearch) endRound() {
 	}
 	s.blocks = s.plan.scan
 	s.within = layout.Always
-	s.found = nil
+	s.known = stretch{}
 }
 
 // runSearch runs a search until it's complete or ctx ends. A search that reads many blocks waits
@@ -355,7 +353,8 @@ func (l *Log) searchSome(ctx context.Context, search *timeSearch, pace view.Pace
 			more, err = l.searchStep(search, &left)
 			return err
 		})
-		if err != nil {
+		// A search that is late ends as soon as it can.
+		if err != nil || ctx.Err() != nil && search.canPause() {
 			return more, err
 		}
 	}
@@ -386,6 +385,11 @@ func (l *Log) searchStep(search *timeSearch, left *int) (more bool, err error) {
 	if l.store.Rewrites().AnySince(search.rewrites) {
 		return false, errRewritten
 	}
+	if byField, usesFields := search.blocks.(*fieldScan); usesFields {
+		lookups := byField.parts.endStep()
+		*left -= lookups
+		more = more || lookups >= StepLookups
+	}
 	// That many entries take about as long as SearchBlocks blocks.
 	if r.IsSpent() {
 		*left = 0
@@ -396,14 +400,19 @@ func (l *Log) searchStep(search *timeSearch, left *int) (more bool, err error) {
 
 // visit adds the block's wanted events to the search.
 func (s *timeSearch) visit(b layout.Block) {
-	for i, r := range b.Events() {
-		m := keyOf(s.plan.Order, &b, i, r)
-		// Without the check of within, a block with several spans would add its events once for each of them.
-		if !s.within.Has(m.at) || m.id < s.plan.lo || m.id > s.plan.hi {
+	if b.IsRun() {
+		return
+	}
+	last := min(b.Last(), s.plan.hi)
+	for id := s.known.next(max(b.First, s.plan.lo)); id <= last; id = s.known.next(id + 1) {
+		i := int(id - b.First)
+		r := b.Record(i)
+		if len(r) == 0 {
 			continue
 		}
-		// The cheap comparison comes first, because match may have to parse the payload.
-		if s.wants(m) && s.plan.match(m.id, r) {
+		// Without the check of within, a block with several spans would match its events once for each of them.
+		// The cheap comparisons come first, because match may have to parse the payload.
+		if m := keyOf(s.plan.Order, &b, i, r); s.within.Has(m.at) && s.wants(m) && s.plan.match(id, r) {
 			s.add(m)
 		}
 	}
@@ -422,7 +431,11 @@ func (s *timeSearch) wants(m sortKey) bool {
 
 // add adds a wanted key. If the search has enough, the key displaces the last one.
 func (s *timeSearch) add(m sortKey) {
-	at, _ := slices.BinarySearchFunc(s.found, m, sortKey.compare)
+	at, isKnown := slices.BinarySearchFunc(s.found, m, sortKey.compare)
+	// A search that has more than one way to a block can read it twice.
+	if isKnown {
+		return
+	}
 	s.found = slices.Insert(s.found[:min(len(s.found), s.most-1)], at, m)
 }
 
@@ -438,8 +451,22 @@ func (s *timeSearch) last() *sortKey {
 // wanted returns the span in which the search may still want events, in the direction of the query.
 func (s *timeSearch) wanted() layout.Span {
 	w := directedSpan(s.plan.Order, s.plan.times)
+	w.Least = max(w.Least, s.after.at)
 	if last := s.last(); last != nil {
 		w.Greatest = min(w.Greatest, last.at)
 	}
 	return w
+}
+
+// keyBefore returns the key before another one. Its id is at most the query's last id, so a client can send it
+// back as a cursor.
+func (s *timeSearch) keyBefore(next sortKey) sortKey {
+	// Ids start at 1, so the key before id 1 is the last id of the previous instant.
+	switch {
+	case next.id > 1:
+		return sortKey{at: next.at, id: min(next.id-1, s.plan.hi)}
+	case next.at > 0:
+		return sortKey{at: next.at - 1, id: s.plan.hi}
+	}
+	return sortKey{}
 }

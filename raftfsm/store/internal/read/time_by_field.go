@@ -1,200 +1,195 @@
 package read
 
 import (
-	"context"
-	"errors"
-	"math"
-	"slices"
-	"time"
-
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// eventsPerCandidate is how many events a scan examines in the time that it takes to read one candidate's block.
-const eventsPerCandidate = 200
+// Effort is counted in entries of the time index. Examining an event takes about as much as one entry.
+const (
+	// blockEffort is what it takes to fetch a small block, or to look up a rare value in a file.
+	blockEffort = 8
+	// trialEffort is what it can take to look up a frequent value, or to start over in the time index. A search only
+	// risks that where it has as much to gain.
+	trialEffort = 1 << 10
+	// Before a search tries the time index, it reads fewFreeBlocks by parts, and two more for each wanted event, up to
+	// MostFreeBlocks.
+	fewFreeBlocks  = 32
+	MostFreeBlocks = 256
+)
 
-// errPrefersTimeIndex ends a [candidateSearch] that would take longer than a search of the time index.
-var errPrefersTimeIndex = errors.New("the time index is faster")
-
-// candidateSearch completes a [timeSearch] with the field index instead of the time index. It reads the candidates of
-// one part after another, starting with the part whose timestamps come first, and skips the parts that can no longer
-// have a wanted event. If the timestamps are roughly sorted, a page needs about one file more than it has events from.
-type candidateSearch struct {
-	search *timeSearch
-	index  *fieldindex.Index
-	// parts are still to be read, in this order.
-	parts []fieldindex.Part
-	// current is the search's plan, limited to the part that is being read. Its scan is nil between two parts.
-	current plan
-	// ids and candidates are sums over the indexed parts so far.
-	ids        uint64
-	candidates int
-}
-
-// searchByField runs a search that has just begun. After errPrefersTimeIndex, what it has found is incomplete.
+// fieldScan finds the blocks of a [timeSearch] whose conditions the field index knows. There are two ways:
 //
-//nolint:forbidigo // the clock only decides which index a query uses
-func (l *Log) searchByField(ctx context.Context, search *timeSearch, pace view.Pace) error {
-	c := candidateSearch{search: search, index: l.indexer.Live(), current: search.plan}
-	c.current.scan = nil
-	if err := c.listParts(); err != nil {
-		return err
-	}
-	begun := time.Now()
-	deadline, hasDeadline := ctx.Deadline()
-	for isFirst := true; !c.isDone(); isFirst = false {
-		// Only the time index can tell a late search where to continue, so it gets half of the time to make progress.
-		isLate := hasDeadline && time.Since(begun) >= time.Until(deadline)
-		if !isFirst && isLate {
-			return errPrefersTimeIndex
-		}
-		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
-			return err
-		}
-		if err := stepIf(ctx, pace, !isFirst, c.step); err != nil {
-			return err
-		}
-	}
-	return nil
+//   - By parts: it reads all candidates of one part of the field index after another, starting with the part whose
+//     timestamps come first. That's fast for a small customer, however long the log is.
+//   - By time: it follows the time index, and skips the blocks without a candidate. That's fast for a large customer,
+//     or for a short span of time.
+//
+// Nothing tells in advance which is faster, so they take turns with equal effort until one of them is done. A search
+// therefore takes at most about twice as long as the faster way. Both add to the same result, and each skips what the
+// other has covered.
+//
+// For example, a page of 50 starts in three files without a candidate, which takes three lookups. The fourth file
+// has candidates in 1,000 blocks. Before these are read, the time index may spend as much, beginning at that file's first
+// timestamp. If it fills the page, the other 950 blocks are never read.
+type fieldScan struct {
+	search *timeSearch
+	parts  *partList
+	// queue contains the parts that may still have wanted events, in the order of their least keys.
+	queue []*part
+	// inPart reads the first part of the queue. It's nil until that begins.
+	inPart *blockScan
+	byTime *timeScan
+	// lead is how much more effort the way by parts has spent than the way by time, or is about to spend.
+	lead int
+	// isBehind means that the way by parts has moved the search's key examined since byTime began.
+	isBehind bool
 }
 
-func (c *candidateSearch) isDone() bool { return len(c.parts) == 0 && c.current.scan == nil }
-
-// listParts sets parts.
-func (c *candidateSearch) listParts() error {
-	p := &c.search.plan
-	var uncovered []fieldindex.Part
-	var uncoveredIDs uint64
-	selected, partial := timesOf(&oncelog.Query{Since: p.Since, Until: p.Until}), 0
-	for id := p.lo; id <= p.hi; {
-		part := c.index.PartAt(id, p.horizon)
-		part.IDRange = layout.IDRange{First: id, Last: min(part.Last, p.hi)}
-		id = part.Last + 1
-		switch {
-		case !part.IsIndexed:
-			uncovered = append(uncovered, part)
-			uncoveredIDs += part.Last - part.First + 1
-		case c.wants(&part):
-			c.parts = append(c.parts, part)
-			if !selected.Encloses(part.Times) {
-				partial++
-			}
-		}
+// newFieldScan returns the scan for a search that has just begun.
+func newFieldScan(search *timeSearch) *fieldScan {
+	sc := &fieldScan{search: search, parts: listParts(&search.plan), byTime: &timeScan{search: search}}
+	sc.queue = sc.parts.inOrder(sc.wants)
+	// The result needs up to one block for each event anyway, so a small customer's page needn't wait for the time index.
+	sc.lead = -min(fewFreeBlocks+2*search.most, MostFreeBlocks) * blockEffort
+	// But a short span of time may only have a few blocks, even if late events make it overlap every file.
+	if sc.parts.isSpanShort() {
+		sc.lead = trialEffort
 	}
-	if uncoveredIDs > 0 {
-		p.scan.values.noteUncovered()
-	}
-	if uncoveredIDs > p.log.indexer.UsualLag() || partial > partialFiles {
-		return errPrefersTimeIndex
-	}
-	slices.SortFunc(c.parts, func(a, b fieldindex.Part) int { return c.leastKey(&a).compare(c.leastKey(&b)) })
-	// These must be read completely. They come last, so that a large customer's search falls back before that.
-	c.parts = append(c.parts, uncovered...)
-	return nil
+	return sc
 }
 
-// leastKey returns a key that no event of a part comes before.
-func (c *candidateSearch) leastKey(part *fieldindex.Part) sortKey {
-	return sortKey{at: directedSpan(c.search.plan.Order, part.Times).Least, id: part.First}
+// next also returns no block after StepLookups lookups: see [partList.endStep].
+func (sc *fieldScan) next(r *view.Reader) (b layout.Block, err error) {
+	for b.IDs == 0 && err == nil && !r.IsSpent() && sc.parts.lookups < StepLookups {
+		switch p := sc.firstPart(); {
+		case p == nil:
+			return b, nil
+		case sc.lead > 0 || p.state == leftToTime:
+			sc.catchUp(p)
+			b, err = sc.nextByTime(r)
+		case p.state == unknown:
+			sc.parts.lookUp(p)
+			sc.lead += blockEffort
+		case sc.inPart == nil:
+			sc.begin(p)
+		default:
+			b, err = sc.nextInPart(r, p)
+		}
+	}
+	return b, err
+}
+
+// firstPart returns the first part that may have wanted events, or nil if the search is complete.
+func (sc *fieldScan) firstPart() *part {
+	for len(sc.queue) > 0 && !sc.wants(sc.queue[0]) {
+		sc.dropFirst()
+	}
+	if len(sc.queue) == 0 {
+		return nil
+	}
+	p := sc.queue[0]
+	// All events before this part have been examined.
+	if covered := sc.search.keyBefore(p.least); p.source.IsIndexed && covered.compare(sc.search.examined) > 0 {
+		sc.search.examined = covered
+		sc.isBehind = true
+	}
+	return p
 }
 
 // wants reports whether a part may have an event that the search still wants. It compares whole keys, or else each page
 // would read all the parts that share one timestamp.
-func (c *candidateSearch) wants(part *fieldindex.Part) bool {
-	s := c.search
-	greatest := sortKey{at: directedSpan(s.plan.Order, part.Times).Greatest, id: part.Last}
-	if !s.plan.times.Overlaps(part.Times) || greatest.compare(s.after) <= 0 {
+func (sc *fieldScan) wants(p *part) bool {
+	s := sc.search
+	if !s.plan.times.Overlaps(p.times) || p.greatest.compare(s.examined) <= 0 {
 		return false
 	}
 	last := s.last()
-	return last == nil || c.leastKey(part).compare(*last) < 0
+	return last == nil || p.least.compare(*last) < 0
 }
 
-// step reads about stepBytes.
-func (c *candidateSearch) step() (err error) {
-	db, err := c.current.store.Borrow()
+func (sc *fieldScan) dropFirst() {
+	sc.parts.finish(sc.queue[0])
+	sc.queue = sc.queue[1:]
+	sc.inPart = nil
+}
+
+// begin prepares to read a part. Its candidates count in advance, so none is read if the time index is faster.
+func (sc *fieldScan) begin(p *part) {
+	// In this direction, the timestamp alone usually rules out the later events.
+	sc.inPart = newBlockScan(p.first, p.last, sc.search.plan.Order == oncelog.ByTimeDescending)
+	sc.inPart.long = true
+	sc.inPart.values.current = p.stretch
+	sc.lead += p.candidates.Blocks() * blockEffort
+}
+
+// nextInPart returns the next block of the queue's first part, or drops that part.
+func (sc *fieldScan) nextInPart(r *view.Reader, p *part) (layout.Block, error) {
+	b, err := sc.inPart.next(r)
 	if err != nil {
-		return err
+		return b, err
 	}
-	defer c.current.store.Return()
-	r := view.Reader{DB: db}
-	defer func() { err = r.Close(err) }()
-	for cost := 0; cost < stepBytes && !c.isDone(); {
-		if c.current.scan == nil {
-			cost += stepBytes / StepLookups
-			if err := c.nextPart(); err != nil {
-				return err
-			}
-			continue
-		}
-		b, err := c.current.scan.next(&r)
-		if err != nil {
-			return err
-		}
-		if b.IDs == 0 {
-			c.current.scan = nil
-			continue
-		}
-		r.Visits++
-		cost += workOf(&b) + blockCost
-		c.visit(&b)
+	if b.IDs == 0 {
+		sc.dropFirst()
+		return b, nil
 	}
-	return nil
+	if !p.isIndexed {
+		sc.lead += blockEffort + b.Len()
+	}
+	sc.search.within = layout.Always
+	sc.search.known = p.stretch
+	return b, nil
 }
 
-// visit adds the wanted events that a block has in the current part.
-func (c *candidateSearch) visit(b *layout.Block) {
-	if b.IsRun() {
+// catchUp lets the time index start over at the queue's first part. It would never get anywhere if it did that for each short turn.
+func (sc *fieldScan) catchUp(p *part) {
+	isWorthIt := sc.byTime.classes == nil || sc.lead >= trialEffort || p.state == leftToTime
+	if !sc.isBehind || !isWorthIt {
 		return
 	}
-	p := &c.current
-	known, last := &p.scan.values.current, min(b.Last(), p.hi)
-	for id := known.next(max(b.First, p.lo)); id <= last; id = known.next(id + 1) {
-		i := int(id - b.First)
-		r := b.Record(i)
-		if len(r) == 0 {
-			continue
-		}
-		// The cheap comparison comes first, because match may have to parse the payload.
-		if key := keyOf(p.Order, b, i, r); c.search.wants(key) && p.match(id, r) {
-			c.search.add(key)
-		}
-	}
+	sc.isBehind = false
+	sc.search.after = sc.search.examined
+	sc.byTime = &timeScan{search: sc.search}
 }
 
-// nextPart begins to read the next wanted part, if there is one.
-func (c *candidateSearch) nextPart() error {
-	for len(c.parts) > 0 && !c.wants(&c.parts[0]) {
-		c.parts = c.parts[1:]
+// nextByTime takes one entry from the time index, and returns its block unless the field index rules it out.
+func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
+	visits := r.Visits
+	first, err := sc.byTime.nextEntry(r)
+	sc.lead -= r.Visits - visits
+	if err != nil {
+		return b, err
 	}
-	if len(c.parts) == 0 {
-		return nil
-	}
-	part := c.parts[0]
-	c.parts = c.parts[1:]
-	s := stretch{first: part.First, last: part.Last}
-	if part.IsIndexed {
-		c.ids += part.Last - part.First + 1
-		s.candidates, s.isIndexed = c.index.Find(part, c.search.plan.scan.values.required, c.mostCandidates()-c.candidates)
-		if !s.isIndexed {
-			return errPrefersTimeIndex
+	if first == 0 {
+		if !r.IsSpent() { // the time index has no more wanted events
+			sc.queue = nil
 		}
-		c.candidates += len(s.candidates)
+		return b, nil
 	}
-	c.current.lo, c.current.hi = part.First, part.Last
-	c.current.scan = newBlockScan(part.First, part.Last, false)
-	c.current.scan.long = true
-	c.current.scan.values.current = s
-	return nil
+	p := sc.parts.at(first)
+	if p.state == unknown && p.scanned >= trialEffort && sc.parts.hasRoom() {
+		sc.parts.lookUp(p)
+	}
+	if isNeeded, err := sc.parts.needsBlock(r, p, first); err != nil || !isNeeded {
+		return b, err
+	}
+	if b, err = r.NextBlock(first); err != nil {
+		return b, err
+	}
+	sc.lead -= blockEffort
+	if !p.isIndexed {
+		sc.lead -= b.Len()
+		p.scanned += blockEffort + b.Len()
+	}
+	sc.search.known = p.stretch
+	return b, nil
 }
 
-// mostCandidates returns how many candidates are worth reading in the parts so far. With n of them, the time index
-// examines ids/n events for each that it finds, so both ways cost the same if n × eventsPerCandidate = most × ids/n.
-// For a page of 50 events, that allows 256 candidates in one file, or 2,560 in a hundred.
-func (c *candidateSearch) mostCandidates() int {
-	ids := max(c.ids, c.search.plan.log.indexer.FileIDs()) // a short part says little about the others
-	return int(math.Sqrt(float64(c.search.most) * float64(ids) / eventsPerCandidate))
+// isInFirstPart reports whether a pause would make the next search begin with the same part, and lose the effort for it.
+func (sc *fieldScan) isInFirstPart() bool {
+	if len(sc.queue) == 0 || sc.queue[0].state == leftToTime {
+		return false
+	}
+	return sc.search.keyBefore(sc.queue[0].least).compare(sc.search.start) <= 0
 }

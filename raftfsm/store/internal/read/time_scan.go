@@ -40,41 +40,48 @@ type timeClass struct {
 }
 
 func (sc *timeScan) next(r *view.Reader) (layout.Block, error) {
+	first, err := sc.nextEntry(r)
+	if err != nil || first == 0 {
+		return layout.Block{}, err
+	}
+	return r.NextBlock(first)
+}
+
+// nextEntry returns the first id of the next block, or 0 where next would return no block.
+func (sc *timeScan) nextEntry(r *view.Reader) (first uint64, err error) {
 	if sc.classes == nil {
 		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
 		// middle.
 		err := r.DB.VisitBlock(sc.search.plan.lo, func(b layout.Block) { sc.from = b.First })
 		if err != nil {
-			return layout.Block{}, err
+			return 0, err
 		}
 		if err := sc.open(r); err != nil {
-			return layout.Block{}, err
+			return 0, err
 		}
 	}
 	for !r.IsSpent() {
 		class, err := sc.nearest(r)
 		if err != nil || class == nil {
-			return layout.Block{}, err
+			return 0, err
 		}
 		// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
-		if sc.search.plan.filter != nil {
-			sc.search.examined = sc.examined()
+		if sc.search.plan.isSearch() {
+			sc.noteExamined()
 		}
 		e := class.ahead[0]
 		class.ahead = class.ahead[1:]
 		sc.search.within = directedSpan(sc.search.plan.Order, e.Span)
-		if wanted, err := sc.wants(r, e.First); err != nil {
-			return layout.Block{}, err
-		} else if wanted {
-			return r.NextBlock(e.First)
+		if wanted, err := sc.wants(r, e.First); err != nil || wanted {
+			return e.First, err
 		}
 	}
-	return layout.Block{}, nil
+	return 0, nil
 }
 
-// examined returns a key up to which no entry that is still to be read has an event. Its id is at
-// most the query's last id, so a client can send it back as a cursor. Call it after nearest.
-func (sc *timeScan) examined() sortKey {
+// noteExamined moves the search's key examined as far as no entry that is still to be read has an event. Call it after
+// nearest.
+func (sc *timeScan) noteExamined() {
 	next := sortKey{at: math.MaxUint64, id: math.MaxUint64}
 	for _, class := range sc.classes {
 		if len(class.ahead) == 0 {
@@ -84,15 +91,10 @@ func (sc *timeScan) examined() sortKey {
 			next = m
 		}
 	}
-	// next itself may be an unread event, so step back by one key. Ids start at 1, so the key before id 1 is
-	// the last id of the previous instant.
-	switch hi := sc.search.plan.hi; {
-	case next.id > 1:
-		return sortKey{at: next.at, id: min(next.id-1, hi)}
-	case next.at > 0:
-		return sortKey{at: next.at - 1, id: hi}
+	// next itself may be an unread event.
+	if examined := sc.search.keyBefore(next); examined.compare(sc.search.examined) > 0 {
+		sc.search.examined = examined
 	}
-	return sortKey{}
 }
 
 // wants reports whether the block that begins with first can contain wanted events in the span

@@ -32,7 +32,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
 		}
-		if err, ok := a.(error); ok && isOwnClose(err) {
+		if err, ok := a.(error); ok && isHarmless(err) {
 			level = hclog.Debug
 		}
 	}
@@ -42,6 +42,12 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	// Both packages order their levels as debug, info, warn, error. slog uses steps of 4.
 	to := slog.LevelInfo + 4*slog.Level(level-hclog.Info)
 	s.logger.Log(context.Background(), to, msg, args...) //nolint:sloglint // The message is Raft's.
+}
+
+// isHarmless reports whether an error that Raft logs needs nobody's attention.
+func isHarmless(err error) bool {
+	// A node that has applied nothing since its start already has its store on disk.
+	return errors.Is(err, raft.ErrNothingNewToSnapshot) || isOwnClose(err)
 }
 
 // isOwnClose reports whether err only means that this node has closed a port or a connection, as it does

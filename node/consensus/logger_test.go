@@ -23,3 +23,13 @@ func TestAConnectionThatThisNodeHasClosedIsNoError(t *testing.T) {
 	logger.Error("failed to heartbeat to", "error", syscall.ECONNREFUSED)
 	require.Contains(t, out.String(), "level=ERROR")
 }
+
+func TestHavingNothingNewToSnapshotIsNoError(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	logger := raftLogger(slog.New(slog.NewTextHandler(&out, nil)))
+	logger.Error("failed to take snapshot", "error", raft.ErrNothingNewToSnapshot)
+	require.Empty(t, out.String())
+	logger.Error("failed to take snapshot", "error", syscall.ENOSPC)
+	require.Contains(t, out.String(), "level=ERROR")
+}

@@ -44,3 +44,16 @@ jobs:
             ${{ matrix.target == 'simulate' && '/dev/shm/oncelog-*' ||
             matrix.target == 'chaos' && '/tmp/oncelog-TestNemesis*' || '**/testdata/fuzz' }}
           retention-days: 14
+
+  # Users get a new Go or a new library before go.mod does. docs/go.md has the remedies.
+  newest:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: golang:latest
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: chown -R root:root .
+      - run: make build newest-libraries

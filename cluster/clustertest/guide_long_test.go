@@ -58,6 +58,14 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.Contains(t, m.compile(".", "! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})
 
+	// Libraries such as serf v0.10 and Vault's SDK import this package.
+	t.Run("the client next to an older library", func(t *testing.T) {
+		m := newModule(t)
+		m.write("billing.go", service)
+		m.write("metrics.go", `package billing; import _ "github.com/hashicorp/go-metrics/compat"`)
+		m.run(getClient + "go list -mod=mod -deps .")
+	})
+
 	// The shop's own test runs its replicas. With -help, it only checks the flags.
 	t.Run("the shop", func(t *testing.T) {
 		getShop, runShop, _ := strings.Cut(strings.TrimSpace(codeBlocks(embedding, "sh")[0]), "\n")

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -31,6 +34,22 @@ func TestTheAssumptionsWereCheckedForThisVersionOfPebble(t *testing.T) {
 	}
 	require.Equal(t, versionIn("README.md", `Pebble\*\* \((v\S+),`), versionIn("../../go.mod", `cockroachdb/pebble/v\d+ (v\S+)`),
 		"check the assumptions in README.md against the new version, and then name it there")
+}
+
+// Pebble's hash table only compiles with the versions of Go that its build tags name.
+func TestTheManualNamesTheFirstGoThatPebbleLacks(t *testing.T) {
+	t.Parallel()
+	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/cockroachdb/swiss").Output()
+	require.NoError(t, err)
+	source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "runtime_go1.20.go"))
+	require.NoError(t, err)
+	require.Contains(t, string(source), "type hashFn ")
+	first := regexp.MustCompile(`//go:build .*!go(1\.\d+)`).FindSubmatch(source)
+	require.NotNil(t, first, "swiss has no last version of Go any more, so remove that section of docs/go.md")
+	manual, err := os.ReadFile("../../docs/go.md")
+	require.NoError(t, err)
+	require.Contains(t, string(manual), "With Go "+string(first[1])+" or later")
+	require.Contains(t, string(manual), "undefined: hashFn")
 }
 
 // barePebble is a database with the store's options, and without the store's background work.

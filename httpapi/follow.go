@@ -19,7 +19,8 @@ const (
 	// heartbeat is how long a live stream is silent before it sends its position, or a comment if
 	// the position hasn't changed.
 	heartbeat = 15 * time.Second
-	// confirmedFor is how long a live stream can send to a slow client, or a long poll can search, before it must confirm again.
+	// confirmedFor is how long a live stream can send to a slow client, or a long poll can catch up and search, before
+	// it must confirm again.
 	confirmedFor = time.Second
 )
 

@@ -384,21 +384,12 @@ func (s *Server) awaitEvents(
 	defer context.AfterFunc(s.stopping, hurry)()
 	defer s.afterFence(c, func(error) { hurry() })()
 
-	had, err := s.applied(ctx)
-	if err != nil {
-		return q, err
-	}
+	began := time.Now()
 	newest, err := s.locate(ctx, w.Header(), r, p, &q, c)
 	if err != nil {
 		return q, err
 	}
-	// Catching up is a wait, too: the events that it has brought may have been erased since it began.
-	if newest > max(had, q.After) {
-		if _, err := s.position(ctx, c); err != nil {
-			return q, err
-		}
-	}
-	before, searching := cmp.Or(q.Before, math.MaxUint64), time.Now()
+	before := cmp.Or(q.Before, math.MaxUint64)
 	for {
 		end := min(newest, before-1, q.After+min(newest-q.After, stride))
 		q.Before = end + 1
@@ -413,8 +404,8 @@ func (s *Server) awaitEvents(
 		} else if err != nil {
 			return q, err
 		}
-		// A long search is a wait as well.
-		if first > 0 && time.Since(searching) >= confirmedFor {
+		// If catching up and searching took long, the event may have been erased in the meantime.
+		if first > 0 && time.Since(began) >= confirmedFor {
 			if _, err := s.position(ctx, c); err != nil {
 				return q, err
 			}
@@ -443,7 +434,8 @@ func (s *Server) awaitEvents(
 					return q, err
 				}
 			}
-			newest, searching = max(newest, last), time.Now()
+			newest = max(newest, last)
+			began = time.Now()
 		}
 	}
 }
@@ -472,12 +464,7 @@ func (s *Server) position(ctx context.Context, c oncelog.Consistency) (newest ui
 	for _, err := range s.cfg.Log.Events(ctx, waits, c) {
 		return 0, asUnavailable(err)
 	}
-	return s.applied(ctx)
-}
-
-// applied returns the position of the newest event that this node has, without waiting.
-func (s *Server) applied(ctx context.Context) (uint64, error) {
-	ended, cancel := context.WithCancel(withGrant(ctx, nil)) // Await doesn't wait if its context has ended
+	ended, cancel := context.WithCancel(ctx) // Await doesn't wait if its context has ended
 	cancel()
 	return s.cfg.Log.Await(ended, oncelog.Query{}, 0) // even if retention removed the newest event
 }

@@ -114,15 +114,47 @@ func TestWaitIsLinearizableAtItsEnd(t *testing.T) {
 	})
 }
 
-// The same can happen while a node catches up at the start of a request.
+// The same can happen while a node takes long to catch up at the start of a request.
 func TestWaitIsLinearizableAfterCatchingUp(t *testing.T) {
 	t.Parallel()
-	log := new(fakeLog)
-	log.afterRead = sync.OnceFunc(func() {
-		log.noQuorum.Store(true)
-		publishTo(t, log, "order")
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog)
+		log.afterRead = sync.OnceFunc(func() {
+			time.Sleep(time.Second)
+			log.noQuorum.Store(true)
+			publishTo(t, log, "order")
+		})
+		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
 	})
-	require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
+}
+
+// On a busy log, each confirmation brings new events.
+func TestWaitOnlyConfirmsAgainIfThatWasSlow(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		confirming, searching time.Duration
+		want                  int
+	}{
+		{60 * time.Millisecond, 0, 1},
+		{900 * time.Millisecond, 0, 1},
+		{600 * time.Millisecond, 600 * time.Millisecond, 2},
+		{2 * time.Second, 0, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			log, confirmations := &fakeLog{slow: c.searching}, 0
+			log.afterRead = func() {
+				if log.consistency[len(log.consistency)-1] == oncelog.Stale {
+					return
+				}
+				confirmations++
+				time.Sleep(c.confirming)
+				log.fill(confirmations, `{}`)
+			}
+			body, _, _ := get(t, log, "/events?wait=5")
+			require.Contains(t, body, `[{"id":1,`)
+			require.Equal(t, c.want, confirmations, "%+v", c)
+		})
+	}
 }
 
 // And while a long search runs.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,8 @@ const (
 	secretTimeout = 4 * time.Second
 	// columnsPatience is a little more than a node's pause between two updates of its columns.
 	columnsPatience = 1500 * time.Millisecond
+	// erasureGrace is how long a long poll can catch up without confirming again.
+	erasureGrace = time.Second
 )
 
 var allSecrets = oncelog.Query{Topics: []string{rig.SecretTopic}}
@@ -58,6 +61,8 @@ type unseen struct {
 	node *cluster.Node
 	run  int
 	id   uint64
+	// afterGrace means that the node still lacked the event when erasureGrace had passed.
+	afterGrace bool
 }
 
 func (s *secrets) run(ctx context.Context) {
@@ -150,7 +155,8 @@ func (s *secrets) publishSecret(ctx context.Context, n *cluster.Node, number int
 // checkReads reads at all nodes right after the erasure of an event. It also notes the nodes that
 // haven't even applied the event, for follow.
 func (s *secrets) checkReads(ctx context.Context, id uint64) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	graceEnd := time.Now().Add(erasureGrace)
+	request, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -159,22 +165,35 @@ func (s *secrets) checkReads(ctx context.Context, id uint64) {
 			continue
 		}
 		reading.Go(func() {
-			run := n.Runs()
-			if stats, err := n.Client().Stats(ctx, oncelog.Stale); err == nil && stats.Unique < id && n.Runs() == run {
-				s.late.Store(unseen{n, run, id}, true)
-			}
-			for r, err := range n.Client().Events(ctx, allSecrets, oncelog.Linearizable) {
+			isLate := s.noteIfLate(ctx, unseen{node: n, run: n.Runs(), id: id})
+			for r, err := range n.Client().Events(request, allSecrets, oncelog.Linearizable) {
 				if err == nil {
 					s.fault(fmt.Errorf("%s returns the erased event %d", n, r.ID))
 				}
+			}
+			if isLate && sleep.For(ctx, time.Until(graceEnd)) {
+				s.noteIfLate(ctx, unseen{node: n, run: n.Runs(), id: id, afterGrace: true})
 			}
 		})
 	}
 }
 
+// noteIfLate adds an event to s.late if its node hasn't applied it, and reports whether it did.
+func (s *secrets) noteIfLate(ctx context.Context, u unseen) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	stats, err := u.node.Client().Stats(ctx, oncelog.Stale)
+	if err != nil || stats.Unique >= u.id || u.node.Runs() != u.run {
+		return false
+	}
+	s.late.Store(u, true)
+	return true
+}
+
 // follow keeps a live stream or long polls open at a node, and starts over now and then. An event that arrives after
 // the response to its erasure may have been on its way. So it's only a fault if the stream began
-// after that response, or if the node didn't have the event by then.
+// after that response, or if the node didn't have the event by then. If a long poll gets the event by catching up
+// at its start, the node has erasureGrace longer.
 func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand) {
 	for sleep.For(ctx, 100*time.Millisecond) {
 		if !rig.Running(n) {
@@ -182,11 +201,12 @@ func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand
 		}
 		gone, run := s.gone.Load(), n.Runs()
 		stream, cancel := context.WithTimeout(ctx, rig.Between(random, time.Second, 20*time.Second))
-		for r, err := range oneOf(random, n.Client().Follow(stream, allSecrets), s.poll(stream, n, gone)) {
+		var caughtUpTo uint64
+		for r, err := range oneOf(random, n.Client().Follow(stream, allSecrets), s.poll(stream, n, gone, &caughtUpTo)) {
 			if err != nil {
 				break
 			}
-			if _, late := s.late.Load(unseen{n, run, r.ID}); late || r.ID <= gone {
+			if _, late := s.late.Load(unseen{n, run, r.ID, r.ID <= caughtUpTo}); late || r.ID <= gone {
 				s.fault(fmt.Errorf("a stream of %s sends the erased event %d; it began after the erasure of %d",
 					n, r.ID, gone))
 			}
@@ -197,14 +217,16 @@ func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand
 }
 
 // poll yields the secrets after a position, with one long poll after another. Only their positions are set.
-func (s *secrets) poll(ctx context.Context, n *cluster.Node, after uint64) iter.Seq2[oncelog.Record, error] {
+// It sets caughtUpTo to the node's newest position at the start of each poll.
+func (s *secrets) poll(ctx context.Context, n *cluster.Node, after uint64, caughtUpTo *uint64) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		for sleep.For(ctx, 10*time.Millisecond) {
-			page, err := s.awaitPage(ctx, fmt.Sprintf("%s/events?topic=%s&wait=5&after=%d", n.URL(), rig.SecretTopic, after))
+			page, newest, err := s.awaitPage(ctx, fmt.Sprintf("%s/events?topic=%s&wait=5&after=%d", n.URL(), rig.SecretTopic, after))
 			if err != nil {
 				yield(oncelog.Record{}, err)
 				return
 			}
+			*caughtUpTo = newest
 			for _, e := range page {
 				if !yield(oncelog.Record{ID: e.ID}, nil) {
 					return
@@ -215,18 +237,20 @@ func (s *secrets) poll(ctx context.Context, n *cluster.Node, after uint64) iter.
 	}
 }
 
-func (s *secrets) awaitPage(ctx context.Context, url string) (page []struct{ ID uint64 }, _ error) {
+func (s *secrets) awaitPage(ctx context.Context, url string) (page []struct{ ID uint64 }, newest uint64, _ error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
+	request.Header.Set("Prefer", "epoch")
 	response, err := s.lines.Do(request)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer func() { _ = response.Body.Close() }()
-	err = json.NewDecoder(response.Body).Decode(&page) // A problem isn't an array, so it fails too.
-	return page, err
+	newest, _ = strconv.ParseUint(response.Header.Get("Oncelog-Newest"), 10, 64) // Without it, no event gets the grace.
+	err = json.NewDecoder(response.Body).Decode(&page)                           // A problem isn't an array, so it fails too.
+	return page, newest, err
 }
 
 // checkFiles searches the files of the running nodes if no node is pending, and reports whether it

@@ -31,6 +31,9 @@ type nodeCalls interface {
 	// Continued returns the context for publishing more events of a request whose first events are stored. An overload
 	// doesn't turn them away, because their sender would have to start over.
 	Continued(ctx context.Context) context.Context
+	// AsOneRead returns the context for a read that searches in several calls of Events, one at a time. The node then
+	// knows that the read is large, even if each call is small.
+	AsOneRead(ctx context.Context) context.Context
 }
 
 // continued is like [nodeCalls.Continued]. For another program's backend, it returns ctx.
@@ -39,6 +42,14 @@ func (s *Server) continued(ctx context.Context) context.Context {
 		return ctx
 	}
 	return s.node.Continued(ctx)
+}
+
+// asOneRead is like [nodeCalls.AsOneRead]. For another program's backend, it returns ctx.
+func (s *Server) asOneRead(ctx context.Context) context.Context {
+	if s.node == nil {
+		return ctx
+	}
+	return s.node.AsOneRead(ctx)
 }
 
 // onNode returns h, which may use s.node. For another program's backend, it returns a handler that responds with 404.

@@ -253,6 +253,8 @@ func (l *liveStream) sendUpTo(ctx context.Context, last uint64) (more bool, err 
 	if l.query.Before > 0 {
 		last = min(last, l.query.Before-1)
 	}
+	// Once the stream has caught up, it begins a new read. Otherwise, it would wait behind large totals for all its life.
+	ctx = l.server.asOneRead(ctx)
 	for ctx.Err() == nil && l.left > 0 && last > l.query.After {
 		if time.Since(l.confirmed) >= confirmedFor {
 			if _, err := l.confirm(ctx); errors.Is(err, oncelog.ErrUnavailable) {

@@ -79,6 +79,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	warn := s.warnerFor(w, r, q)
 	if wait > 0 {
+		r = r.WithContext(s.asOneRead(r.Context()))
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)
 	} else {
 		err = s.endAtNewest(w, r, p, &q, c, timeout, newOnly)

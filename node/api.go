@@ -117,6 +117,9 @@ func (s service) Continued(ctx context.Context) context.Context {
 	return context.WithValue(ctx, continuedKey{}, true)
 }
 
+// AsOneRead returns the context for a read that searches in several calls of Events.
+func (s service) AsOneRead(ctx context.Context) context.Context { return s.aggregations.AsOneRead(ctx) }
+
 // PublishWebhook implements [httpapi.WebhookPublisher].
 func (s service) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	// Stripe changes a webhook between its attempts, and GitHub uses one id for several hooks.

@@ -51,8 +51,8 @@ func (j *job) run(ctx context.Context, scan *store.ParallelScan, workers int) (t
 
 // scan runs the workers. They only read columns if there is spare memory for that.
 //
-// The caller is the first worker. Most totals end in its first step, so the others only start after that, and only
-// when there are cores for them.
+// The caller is the first worker. Most totals end as small reads, so the others only start once the total is large,
+// and only when there are cores for them.
 func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) error {
 	if workers == 0 {
 		return nil
@@ -67,8 +67,8 @@ func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) e
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	work := func(betweenSteps func()) {
-		if err := j.work(ctx, scan, usesColumns, betweenSteps); err != nil {
+	work := func(betweenLargeSteps func()) {
+		if err := j.work(ctx, scan, usesColumns, betweenLargeSteps); err != nil {
 			fail(err)
 		}
 	}
@@ -95,7 +95,7 @@ func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) e
 }
 
 // work is one worker of the scan.
-func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bool, betweenSteps func()) error {
+func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bool, betweenLargeSteps func()) error {
 	fold := j.result.NewFold()
 	defer fold.Close()
 	rows := loan{from: j.spare}
@@ -114,8 +114,8 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 		if err != nil {
 			return err
 		}
-		if more {
-			betweenSteps()
+		if more && !j.mayStaySmall(worker, fold) {
+			betweenLargeSteps()
 		}
 		// A crowd of totals can fill a container with their folds, before any of them has merged one.
 		if more && j.share.memory.held.Load() >= largeBytes && !j.share.memory.hasRoom(0) {
@@ -139,6 +139,17 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 		}
 	}
 	return nil
+}
+
+// mayStaySmall reports whether a worker that has made a step may finish the scan as a small read. A total that is bound
+// to become large would only delay the small reads, and its own other workers.
+func (j *job) mayStaySmall(worker *store.ScanWorker, fold *query.Fold) bool {
+	// Merging and sorting the groups of a full fold takes far longer than a step.
+	if j.pacer.isLarge() || fold.Full() {
+		return false
+	}
+	share, isKnown := worker.Progress()
+	return !isKnown || share*smallSteps >= 1
 }
 
 // merge moves a fold into the result, once it has the memory for that.

@@ -29,7 +29,7 @@ type pacer struct {
 
 // run is a [store.Pace]. The caller must call pause before it waits for anything else, and in the end.
 func (p *pacer) run(ctx context.Context, step func() error) error {
-	if p.steps == smallSteps {
+	if p.isLarge() {
 		p.pause()
 		return p.cores.large.run(ctx, step)
 	}
@@ -39,6 +39,8 @@ func (p *pacer) run(ctx context.Context, step func() error) error {
 	p.steps++
 	return step()
 }
+
+func (p *pacer) isLarge() bool { return p.steps == smallSteps }
 
 // begin takes a small turn, unless the read still has one.
 func (p *pacer) begin(ctx context.Context) error {

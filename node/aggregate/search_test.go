@@ -2,16 +2,19 @@ package aggregate
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -137,6 +140,58 @@ func TestASmallReadNeverWaitsBehindALargeOne(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		require.ErrorIs(t, r.Run(ctx, rowPerEvent, ignore), context.DeadlineExceeded)
+	})
+}
+
+func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestRunnerWith(t, store.Options{Index: []string{"customer"}})
+		// Each batch fills a block. The first 99 and the last one have an event with a rare customer and a rare topic.
+		const batch, batches = 64, 1000
+		write(t, r.store, batch*batches, batch, func(i int) oncelog.Event {
+			topic, customer := "usage", "large"
+			if i%batch == 0 && (i < 99*batch || i == (batches-1)*batch) {
+				topic, customer = "rare", "small"
+			}
+			return oncelog.Event{
+				Topic: topic, EventID: fmt.Sprint("more", i), Source: "test", Timestamp: time.Unix(int64(testEvents+i), 0),
+				Payload: fmt.Appendf(nil, `{"customer":%q,"text":"%0900d"}`, customer, i),
+			}
+		})
+		buildColumns(t, r)
+		r.cores = newCores(3, func() uint64 { return 0 })
+		blockTurns(t, &r.cores.large)
+		// On a virtual clock, time only runs out if the total waits.
+		run := func(q oncelog.Query) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return r.Run(ctx, oncelog.Aggregation{Query: q, By: []string{"customer"}}, ignore)
+		}
+		for name, q := range map[string]oncelog.Query{
+			"a small customer": {Where: []string{"customer=small"}},
+			"a rare topic":     {Topics: []string{"rare"}},
+			"a short time":     {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+100*batch, 0)},
+			"a few positions":  {After: testEvents, Before: testEvents + 100*batch},
+		} {
+			assert.NoError(t, run(q), name)
+		}
+		require.ErrorIs(t, run(oncelog.Query{Where: []string{"customer=large"}}), context.DeadlineExceeded)
+
+		for name, q := range map[string]oncelog.Query{
+			"many positions": {After: testEvents},
+			"a long time":    {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+400*batch, 0)},
+		} {
+			result, err := query.NewResult(oncelog.Aggregation{Query: q})
+			require.NoError(t, err)
+			j := r.newJob(result, 1)
+			scan, err := r.store.NewParallelScan(t.Context(), q, j.pacer.run)
+			require.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			require.ErrorIs(t, j.scan(ctx, scan, 1), context.DeadlineExceeded, name)
+			cancel()
+			require.Less(t, int(scan.Parsed()), 50*batch, "%s: the first step shows that the total is large", name)
+		}
 	})
 }
 

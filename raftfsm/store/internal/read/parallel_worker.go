@@ -66,6 +66,19 @@ func (k *ScanWorker) Step() (more bool, err error) {
 	return k.at <= k.end || k.scan.taken.Load() < k.scan.Parts(), err
 }
 
+// Progress returns about which share of the scan lies behind the worker. With the field index, that's unknown, because
+// the candidates can be anywhere.
+func (k *ScanWorker) Progress() (share float64, isKnown bool) {
+	c, p := k.scan, &k.scan.plan
+	switch {
+	case len(c.values.required) > 0:
+		return 0, false
+	case c.wanted != nil:
+		return c.wanted.shareBefore(k.at), true
+	}
+	return float64(k.at-p.lo) / float64(p.hi+1-p.lo), true
+}
+
 // readStep reads the blocks of one step. Unlike [readBlocks], it decodes them all in one place. If each has
 // only one event, passing them around would take a sixth of the scan's time.
 func (k *ScanWorker) readStep(r *view.Reader) error {

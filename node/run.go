@@ -76,6 +76,7 @@ func (n *Node) start() {
 	n.background.Go(func() { n.keys.Run(ctx) })
 	n.background.Go(func() { n.aggregations.RunIndex(ctx) })
 	n.background.Go(func() { n.aggregations.WatchMemory(ctx) })
+	n.background.Go(func() { n.aggregations.WatchCPU(ctx) })
 	n.background.Go(n.proposer.Run)
 	n.background.Go(n.sequencer.Run)
 	n.background.Go(func() { n.joinCluster(ctx) })

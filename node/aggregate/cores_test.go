@@ -2,9 +2,11 @@ package aggregate
 
 import (
 	"context"
+	"io/fs"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -116,6 +118,63 @@ func TestReadsGetTheCoresThatWritesLeave(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestReadsGetWhatWritesLeaveOfTheQuota(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cores  int
+		limit  string
+		writes writes
+		want   float64
+	}{
+		"half a core":                {2, "50000", lightWrites, 0.25},
+		"half a core, bulk":          {2, "50000", bulkWrites, 0.25},
+		"half a core, idle":          {2, "50000", noWrites, 2},
+		"one core":                   {2, "100000", lightWrites, 0.5},
+		"one core, bulk":             {2, "100000", bulkWrites, 0.4},
+		"two and a half cores":       {3, "250000", lightWrites, 1.5},
+		"more than the machine has":  {2, "800000", lightWrites, 1},
+		"a parent's limit, 64 cores": {64, "200000", lightWrites, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				cores := coresNextTo(c.cores, c.writes)
+				go cores.watchQuota(t.Context(), machineWith(c.limit))
+				require.InEpsilon(t, c.want, coresUsed(t, cores, false, largeTotal)[0], 0.05)
+			})
+		})
+	}
+}
+
+// machineWith returns the files of a process that may run for some microseconds in each tenth of a second.
+func machineWith(limit string) fstest.MapFS {
+	return fstest.MapFS{
+		"proc/self/cgroup":      {Data: []byte("0::/\n")},
+		"sys/fs/cgroup/cpu.max": {Data: []byte(limit + " 100000\n")},
+	}
+}
+
+// changingFS is a file system that a test can replace.
+type changingFS struct{ atomic.Value }
+
+func (c *changingFS) Open(name string) (fs.File, error) { return c.Load().(fs.FS).Open(name) }
+
+func TestAQuotaCanComeAndGo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machine := coresNextTo(2, lightWrites), new(changingFS)
+		machine.Store(machineWith("max"))
+		go c.watchQuota(t.Context(), machine)
+		usedWith := func(limit string) float64 {
+			machine.Store(machineWith(limit))
+			return coresUsed(t, c, false, largeTotal)[0]
+		}
+		require.InEpsilon(t, 1, usedWith("max"), 0.05)
+		require.InEpsilon(t, 0.5, usedWith("100000"), 0.05)
+		require.InEpsilon(t, 1, usedWith("max"), 0.05)
+	})
 }
 
 func TestNoKindOfReadStarvesAnother(t *testing.T) {

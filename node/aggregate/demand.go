@@ -58,14 +58,16 @@ func (d *demand) measure(now time.Time, elapsed time.Duration) {
 	}
 }
 
-// leftOf returns how many of the cores are left for reads.
-func (d *demand) leftOf(cores float64, now time.Time) float64 {
+// leftOf returns how many of the cores are left for reads. quota is how many of them the node may use on average.
+func (d *demand) leftOf(cores, quota float64, now time.Time) float64 {
 	// Even a few writes need an idle core, which notices their requests. A single core can only be idle at times.
-	least := min(1, cores/2)
+	least := min(1, quota/2)
 	needed := coresPerLoad * d.load
 	// Large entries can be further apart than writingPeriod, so the load must be low too.
 	if needed < least && now.Sub(d.appliedAt) >= writingPeriod {
-		return cores
+		return cores // Linux then enforces the quota alone, which lets a short read use all cores.
 	}
-	return max(cores-max(needed, least), leastShare*cores)
+	// This isn't a share of the quota, because needed is too high for light writes, and would leave little of a small one.
+	kept := leastShare * cores
+	return min(max(quota-needed, kept), quota-least)
 }

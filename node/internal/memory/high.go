@@ -5,26 +5,17 @@ import (
 	"path"
 	"strconv"
 	"strings"
+
+	"github.com/oncelog/oncelog/node/internal/cgroup"
 )
 
 // throttledAbove returns the lowest memory.high of this process's cgroup and its parents, or 0 if there is none.
 // systemd's MemoryHigh= sets it. Above it, Linux slows a process down so much that a node would lose its leadership.
 func throttledAbove(root fs.FS) (lowest int64) {
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // Only Linux has it.
-	for line := range strings.Lines(string(groups)) {
-		// Only version 2 of cgroups has this limit, and its line has no controller.
-		own, isVersion2 := strings.CutPrefix(strings.TrimSpace(line), "0::/")
-		if !isVersion2 {
-			continue
-		}
-		for group := path.Clean("/" + own); ; group = path.Dir(group) {
-			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", group, "memory.high"))
-			high, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // "max" becomes 0.
-			lowest = lowerLimit(lowest, high)
-			if group == "/" {
-				break
-			}
-		}
+	for dir := range cgroup.Dirs(root, cgroup.Unified) { // Only version 2 of cgroups has this limit.
+		text, _ := fs.ReadFile(root, path.Join(dir, "memory.high"))
+		high, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // "max" becomes 0.
+		lowest = lowerLimit(lowest, high)
 	}
 	return lowest
 }

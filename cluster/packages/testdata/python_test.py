@@ -346,6 +346,40 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await requests_of(plain(), plain()), [([name, name], False)])
         self.assertIn(([b"usage"], True), await requests_of(plain(40_000), plain(40_000), check()))
 
+    async def test_the_calls_of_a_gather_start_in_their_order(self):
+        def grant(size=0):
+            return self.log.publish(self.name, {"note": "x" * size})
+
+        def hold():
+            return self.log.hold("usage", {"customer": self.name, "tokens": 1}, limits={"tokens": 100})
+
+        async def paths_of(*calls):
+            with mock.patch("oncelog._queue.Request", wraps=oncelog._queue.Request) as request:
+                await asyncio.gather(*calls)
+            return [call.args[2] for call in request.call_args_list]
+
+        batch = self.log.publish_batch([{"topic": self.name, "payload": {}}])
+        self.assertEqual(
+            await paths_of(grant(), hold(), batch, self.log.meter("tokens")),
+            ["/publish", "/holds", "/publish/batch", "/meters/tokens"])
+        self.assertEqual(await paths_of(hold(), grant()), ["/holds", "/publish"])
+        self.assertEqual(await paths_of(grant(), hold(), grant()), ["/publish/batch", "/holds"])
+        self.assertEqual(await paths_of(grant(40_000), hold(), grant(40_000)), ["/publish", "/holds", "/publish"])
+
+    async def test_a_hold_overtakes_an_event_that_waits_in_its_queue(self):
+        held, send = asyncio.Event(), httpx.AsyncHTTPTransport.handle_async_request
+
+        async def stall_events(transport, request):
+            if request.url.path == "/holds":
+                held.set()
+            await held.wait()
+            return await send(transport, request)
+
+        with mock.patch.object(httpx.AsyncHTTPTransport, "handle_async_request", stall_events):
+            await asyncio.gather(
+                *(self.log.publish(self.name, {"note": "x" * 40_000}) for _ in range(3)),
+                self.log.hold("usage", {"customer": self.name, "tokens": 1}, limits={"tokens": 100}))
+
     async def test_the_events_of_a_gather_stay_together_while_they_wait_for_the_rate(self):
         problem = {"status": 429, "code": "rate_limited", "detail": "wait", "errors": [{"pointer": ""}]}
         rejections = [httpx.Response(429, json=problem) for _ in range(2)]  # as from a node while any hold is open

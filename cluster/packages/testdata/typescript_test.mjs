@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
+import { Exchange } from "../../../httpapi/typescript/dist/exchange.js";
 import { Client, Invalid, OncelogError } from "../../../httpapi/typescript/dist/index.js";
 import { nodesOf } from "../../../httpapi/typescript/dist/node.js";
 
@@ -77,6 +78,34 @@ test("the events of one tick keep their order while they fit into a small reques
     await null;
   }
   assert.deepEqual(await sent(...busy, grant(), usage(40_000)), ["grant,usage urgent", "usage urgent"]);
+});
+
+test("the calls of one tick start in their order", async (t) => {
+  const name = randomUUID();
+  const grant = (bytes = 0) => log.publish(name, { note: "x".repeat(bytes) });
+  const hold = () => log.hold("usage", { customer: name, tokens: 1 }, { limits: { tokens: 100 } });
+  const { mock } = t.mock.method(Exchange.prototype, "run");
+  const pathsOf = async (...calls) => {
+    await Promise.all(calls);
+    const paths = mock.calls.map((call) => call.this.request.path);
+    mock.resetCalls();
+    return paths;
+  };
+  assert.deepEqual(
+    await pathsOf(grant(), hold(), log.publishBatch([{ topic: name, payload: {} }]), log.meter("tokens")),
+    ["/publish", "/holds", "/publish/batch", "/meters/tokens"]);
+  assert.deepEqual(await pathsOf(hold(), grant()), ["/holds", "/publish"]);
+  assert.deepEqual(await pathsOf(grant(), hold(), grant()), ["/publish/batch", "/holds"]);
+  assert.deepEqual(await pathsOf(grant(40_000), hold(), grant(40_000)), ["/publish/batch", "/holds"]);
+
+  // The first two events take both requests of their queue, so the hold overtakes the third one.
+  const busy = [];
+  for (let n = 0; n < 2; n++) {
+    busy.push(grant());
+    await null;
+    await null;
+  }
+  assert.deepEqual(await pathsOf(...busy, grant(), hold()), ["/publish", "/publish", "/holds", "/publish"]);
 });
 
 test("the events of one tick stay together while they wait for the token's rate", async (t) => {

@@ -42,14 +42,16 @@ class Call:
         self.urgent = urgent
         self.deadline = monotonic() + nodes.timeout
         self.wanted = False
+        self.joins = False  # whether it may travel with others
         self.queue: _Queue | None = None  # set while it waits for a request
         self.requests: list[Request] = []  # that have carried it
 
     async def run(self, read: Callable[[httpx.Response], T], joins: bool = False) -> T:
         """Return what `read` makes of the response."""
         self.read: Callable[[httpx.Response], object] = read
-        while (outcome := await self._wait(joins)) is _ALONE:
-            joins = False
+        self.joins = joins
+        while (outcome := await self._wait()) is _ALONE:
+            self.joins = False
         if isinstance(outcome, Unavailable):  # Each caller adds its own event to the error.
             raise self._nodes.unavailable()
         if isinstance(outcome, Exception):
@@ -65,14 +67,15 @@ class Call:
             raise ValueError(result["status"])
         return result
 
-    async def _wait(self, joins: bool) -> object:
+    async def _wait(self) -> object:
         runtime = self._nodes.runtime
         self.outcome, self.wanted = runtime.future(), True
         try:
-            if joins and self.path == "/publish" and isinstance(runtime, Tasks):
+            # Once an event waits for the end of the tick, any later call would otherwise get ahead of it.
+            if isinstance(runtime, Tasks) and (_is_joining_event(self) or "tick" in runtime.local()):
                 _add_after_tick(self._nodes, self)
             else:
-                _queue_of(self._nodes, self, joins).add([self])
+                _queue_of(self._nodes, self, self.joins).add([self])
             while not self.outcome.done():
                 queue = self.queue
                 deadline = queue.deadline(self) if queue else self.deadline
@@ -84,8 +87,12 @@ class Call:
             self.wanted = False
 
 
+def _is_joining_event(call: Call) -> bool:
+    return call.joins and call.path == "/publish"
+
+
 def _add_after_tick(nodes: Nodes, call: Call) -> None:
-    """Collect the events of one tick of the event loop, such as those of a gather."""
+    """Collect the calls of one tick of the event loop, such as those of a gather, starting with its first event."""
     local = nodes.runtime.local()
     if "tick" not in local:
         local["tick"] = []
@@ -94,14 +101,16 @@ def _add_after_tick(nodes: Nodes, call: Call) -> None:
 
 
 def _add_in_order(nodes: Nodes, calls: list[Call]) -> None:
-    """Keep events in one request if that stays small. In separate requests, a charge could overtake its grant."""
+    """Add a tick's calls to their queues. Events that share a request take the place of the first one."""
     calls = [call for call in calls if call.wanted]
-    if len("[") + _size_of(calls) > _URGENT_BYTES:
-        for call in calls:
-            _queue_of(nodes, call, joins=True).add([call])
-    elif calls:
-        most_urgent = max(calls, key=lambda call: call.urgent)
-        _queue_of(nodes, most_urgent, joins=True).add(calls)
+    events = [call for call in calls if _is_joining_event(call)]
+    # In separate requests, a charge could overtake its grant. But a large request would no longer be urgent.
+    if events and len("[") + _size_of(events) <= _URGENT_BYTES:
+        most_urgent = max(events, key=lambda call: call.urgent)
+        _queue_of(nodes, most_urgent, joins=True).add(events)
+        calls = [call for call in calls if not _is_joining_event(call)]
+    for call in calls:
+        _queue_of(nodes, call, call.joins).add([call])
 
 
 def _size_of(calls: list[Call]) -> int:

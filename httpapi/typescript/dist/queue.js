@@ -17,6 +17,8 @@ export class Call {
     bytes;
     deadline;
     wanted = false;
+    /** Whether it may travel with others. */
+    joins = false;
     /** The queue in which it waits for a request. */
     queue;
     /** The requests that have carried it, and the end of the last one. */
@@ -34,7 +36,8 @@ export class Call {
     /** Returns what `read` makes of the response. */
     async run(read, joins = false) {
         this.read = read;
-        const outcome = this.signal?.aborted ? this.signal : await this.#wait(joins);
+        this.joins = joins;
+        const outcome = this.signal?.aborted ? this.signal : await this.#wait();
         if (outcome === ALONE)
             return this.run(read);
         if (this.signal && outcome === this.signal)
@@ -55,7 +58,7 @@ export class Call {
             throw new Error(`unexpected status ${result.status}`);
         return result;
     }
-    #wait(joins) {
+    #wait() {
         const { cluster, request, signal } = this;
         return new Promise((resolve) => {
             let timer;
@@ -75,10 +78,11 @@ export class Call {
                 if (request.background)
                     timer.unref();
             };
-            if (joins && request.path === "/publish")
+            // Once an event waits for the end of the tick, any later call would otherwise get ahead of it.
+            if (isJoiningEvent(this) || thisTick.has(cluster))
                 addAfterTick(this);
             else
-                queueOf(cluster, request, joins).add([this]);
+                queueOf(cluster, request, this.joins).add([this]);
             watch();
         });
     }
@@ -93,7 +97,10 @@ function callsOf(signal) {
     return bySignal.get(signal);
 }
 const thisTick = new WeakMap();
-/** Collects the events of one tick, such as those of a Promise.all. */
+function isJoiningEvent(call) {
+    return call.joins && call.request.path === "/publish";
+}
+/** Collects the calls of one tick, such as those of a Promise.all, starting with its first event. */
 function addAfterTick(call) {
     const { cluster } = call;
     if (thisTick.has(cluster))
@@ -105,15 +112,17 @@ function addAfterTick(call) {
         addInOrder(cluster, calls);
     });
 }
-/** Keeps events in one request if that stays small. In separate queues, a charge could overtake its grant. */
+/** Adds a tick's calls to their queues. Events that share a request take the place of the first one. */
 function addInOrder(cluster, calls) {
-    if ("[".length + bytesOf(calls) > URGENT_BYTES) {
-        for (const call of calls)
-            queueOf(cluster, call.request, true).add([call]);
-        return;
+    const events = calls.filter(isJoiningEvent);
+    // In separate queues, a charge could overtake its grant. But a large request would no longer be urgent.
+    if ("[".length + bytesOf(events) <= URGENT_BYTES) {
+        const mostUrgent = events.find((call) => call.request.urgent) ?? events[0];
+        queueOf(cluster, mostUrgent.request, true).add(events);
+        calls = calls.filter((call) => !isJoiningEvent(call));
     }
-    const mostUrgent = calls.find((call) => call.request.urgent) ?? calls[0];
-    queueOf(cluster, mostUrgent.request, true).add(calls);
+    for (const call of calls)
+        queueOf(cluster, call.request, call.joins).add([call]);
 }
 /** Returns how much some calls add to a batch. */
 function bytesOf(calls) {

@@ -18,6 +18,8 @@ export class Call {
   readonly bytes: number;
   deadline: number;
   wanted = false;
+  /** Whether it may travel with others. */
+  joins = false;
   /** The queue in which it waits for a request. */
   queue: Queue | undefined;
   /** The requests that have carried it, and the end of the last one. */
@@ -34,7 +36,8 @@ export class Call {
   /** Returns what `read` makes of the response. */
   async run<T>(read: (response: Response) => T, joins = false): Promise<T> {
     this.read = read;
-    const outcome = this.signal?.aborted ? this.signal : await this.#wait(joins);
+    this.joins = joins;
+    const outcome = this.signal?.aborted ? this.signal : await this.#wait();
     if (outcome === ALONE) return this.run(read);
     if (this.signal && outcome === this.signal) throw this.signal.reason;
     if (outcome instanceof Unavailable) throw this.cluster.unavailable(); // Each caller adds its own event to it.
@@ -53,7 +56,7 @@ export class Call {
     return result;
   }
 
-  #wait(joins: boolean): Promise<unknown> {
+  #wait(): Promise<unknown> {
     const { cluster, request, signal } = this;
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout;
@@ -71,8 +74,9 @@ export class Call {
         timer = setTimeout(watch, Math.min(Math.ceil(left), 2 ** 31 - 1));
         if (request.background) timer.unref();
       };
-      if (joins && request.path === "/publish") addAfterTick(this);
-      else queueOf(cluster, request, joins).add([this]);
+      // Once an event waits for the end of the tick, any later call would otherwise get ahead of it.
+      if (isJoiningEvent(this) || thisTick.has(cluster)) addAfterTick(this);
+      else queueOf(cluster, request, this.joins).add([this]);
       watch();
     });
   }
@@ -91,7 +95,11 @@ function callsOf(signal: Signal): Set<Call> {
 
 const thisTick = new WeakMap<Cluster, Call[]>();
 
-/** Collects the events of one tick, such as those of a Promise.all. */
+function isJoiningEvent(call: Call): boolean {
+  return call.joins && call.request.path === "/publish";
+}
+
+/** Collects the calls of one tick, such as those of a Promise.all, starting with its first event. */
 function addAfterTick(call: Call): void {
   const { cluster } = call;
   if (thisTick.has(cluster)) return void thisTick.get(cluster)!.push(call);
@@ -103,14 +111,16 @@ function addAfterTick(call: Call): void {
   });
 }
 
-/** Keeps events in one request if that stays small. In separate queues, a charge could overtake its grant. */
+/** Adds a tick's calls to their queues. Events that share a request take the place of the first one. */
 function addInOrder(cluster: Cluster, calls: Call[]): void {
-  if ("[".length + bytesOf(calls) > URGENT_BYTES) {
-    for (const call of calls) queueOf(cluster, call.request, true).add([call]);
-    return;
+  const events = calls.filter(isJoiningEvent);
+  // In separate queues, a charge could overtake its grant. But a large request would no longer be urgent.
+  if ("[".length + bytesOf(events) <= URGENT_BYTES) {
+    const mostUrgent = events.find((call) => call.request.urgent) ?? events[0];
+    queueOf(cluster, mostUrgent.request, true).add(events);
+    calls = calls.filter((call) => !isJoiningEvent(call));
   }
-  const mostUrgent = calls.find((call) => call.request.urgent) ?? calls[0];
-  queueOf(cluster, mostUrgent.request, true).add(calls);
+  for (const call of calls) queueOf(cluster, call.request, call.joins).add([call]);
 }
 
 /** Returns how much some calls add to a batch. */

@@ -251,11 +251,22 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 // hasNewFault reports whether this node has led well, but now misses a voter, or is slow in every round.
 func (j *judge) hasNewFault(successor uuid.UUID) bool {
 	// If all links are narrow, no voter may have seemed much better, although the leader's work was already filling them.
-	if j.tenure.beganBadly || j.tenure.clogged >= badRounds {
+	// That only excuses slow links.
+	if j.tenure.beganBadly || j.tenure.clogged >= badRounds && j.hasSlowLinks() {
 		return false
 	}
 	slow := j.history.last(mostRounds).slowRounds(j.self, successor)
 	return len(slow.own) == mostRounds || len(j.history.missed(j.self)) > 0
+}
+
+// hasSlowLinks reports whether this node's round trips take longer than its distance explains, and neither its disk
+// nor its CPU is the larger problem.
+func (j *judge) hasSlowLinks() bool {
+	all := j.history.estimates(j.self)
+	// Queues come and go, so a few bad rounds are enough for the links.
+	trip, usual := nthWorst(all, badRounds).trip, median(all)
+	// A wait for a CPU delays the round trips too. As in slowness, it's the cause if it explains a third of them.
+	return trip > max(j.distance+j.history.latest().Floor, usual.disk, factor*usual.stall)
 }
 
 // isDistant reports whether distance alone makes this node much slower than its successor.

@@ -46,6 +46,18 @@ func TestWhichLeadersWaitAfterAHandover(t *testing.T) {
 			m[i].delay = 30 * ms
 		}
 	}
+	// afterALag is like laterFault, but all links lag for 5 s just after the first handover.
+	afterALag := func(fault func(*machine)) func(*world) {
+		return func(w *world) {
+			for w.leader == 0 {
+				w.run(1, func(m []machine) { m[0].disk = time.Second / 2 })
+			}
+			second := w.leader
+			w.run(5, threeRegions)
+			w.run(provingRounds+keptRounds, healthy)
+			w.run(mostRounds, func(m []machine) { fault(&m[second]) })
+		}
+	}
 	for _, test := range []struct {
 		name      string
 		run       func(*world)
@@ -72,6 +84,21 @@ func TestWhichLeadersWaitAfterAHandover(t *testing.T) {
 		{"it loses packets later", laterFault(healthy, func(m *machine) { m.loss = 1 }), 2},
 		{"it loses a link later", laterFault(healthy, func(m *machine) { m.cutFrom = []int{0} }), 2},
 		{"its disk fails later, in one of three regions", laterFault(threeRegions, func(m *machine) { m.disk = 500 * ms }), 2},
+		{"its disk fails later, after a lag", afterALag(func(m *machine) { m.disk = 100 * ms }), 2},
+		{"it waits for a CPU later, after a lag", afterALag(func(m *machine) { m.stall = 100 * ms }), 2},
+		{"it loses a link later, after a lag", afterALag(func(m *machine) { m.cutFrom = []int{0} }), 2},
+		{"its links become slow later, after a lag", afterALag(func(m *machine) { m.delay = 100 * ms }), 1},
+		{"all links are narrow, and the next leader's disk fails later", func(w *world) {
+			w.clog(keptRounds, 45*ms, 200*ms)
+			w.clog(provingRounds+keptRounds, 45*ms, 60*ms)
+			second := w.leader
+			w.run(mostRounds, func(m []machine) {
+				for i := range m {
+					m[i].narrow = 45 * ms
+				}
+				m[second].disk = 500 * ms
+			})
+		}, 2},
 		{"a distant node has taken over during a fault", func(w *world) {
 			far := func(m []machine) { m[2].delay = 64 * ms }
 			w.run(keptRounds, far)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -35,22 +34,6 @@ func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Wa
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
 	return append(s.backend.Review(ctx, a, granted.Allowed), wire.ZoneWarnings(a.Zone)...)
-}
-
-// reviewKey returns a warning if the recent events of a consumer's topics all lack its key.
-func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.Warning {
-	if !strings.HasPrefix(c.Key, "/payload/") {
-		return nil
-	}
-	// A key selects a field in the same way as a group does.
-	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
-	for _, w := range s.review(ctx, groups) {
-		if w.Parameter == "by" {
-			detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because " + w.Detail
-			return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail}}
-		}
-	}
-	return nil
 }
 
 // warnerFor returns a function that adds the warnings about a request for events to its response. Only

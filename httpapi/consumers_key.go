@@ -1,0 +1,77 @@
+package httpapi
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// As in [query.Review], the search for the events that a consumer selects is limited, whatever the size of the log.
+const (
+	selectionReach = 100_000 // positions
+	selectionTime  = time.Second
+)
+
+// reviewKey returns a warning if the recent events that a consumer selects all lack its key.
+func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.Warning {
+	if !strings.HasPrefix(c.Key, "/payload/") {
+		return nil
+	}
+	// A key selects a field in the same way as a group does.
+	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
+	for _, w := range s.reviewSelected(ctx, c, groups) {
+		if w.Parameter == "by" {
+			detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because "
+			if !selectsWholeTopics(c) {
+				detail += "among the events that it selects, "
+			}
+			return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail + w.Detail}}
+		}
+	}
+	return nil
+}
+
+func selectsWholeTopics(c *oncelog.Consumer) bool { return c.Source == "" && len(c.Where) == 0 }
+
+// reviewSelected is like review, but only looks at the events that a consumer selects.
+func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a oncelog.Aggregation) []oncelog.Warning {
+	if selectsWholeTopics(c) {
+		return s.review(ctx, a)
+	}
+	ctx, cancel := context.WithTimeout(ctx, selectionTime)
+	defer cancel()
+	var newest uint64
+	for r, err := range s.cfg.Log.Events(ctx, oncelog.Query{Allowed: c.Topics, Order: oncelog.ByIDDescending, Limit: 1}, oncelog.Stale) {
+		if err != nil {
+			return nil
+		}
+		newest = r.ID
+	}
+	log := selectedLog{log: s.cfg.Log, consumer: c, after: max(newest, selectionReach) - selectionReach}
+	return query.Review(ctx, log, a, nil)
+}
+
+// selectedLog is a [query.Log] with the events after a position that a consumer selects. It knows nothing about topics.
+type selectedLog struct {
+	log      Log
+	consumer *oncelog.Consumer
+	after    uint64
+}
+
+func (l selectedLog) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+	q.Source = l.consumer.Source
+	q.Where = slices.Concat(q.Where, l.consumer.Where)
+	q.After = max(q.After, l.after)
+	// Each event of a sample may need a long search, and one is enough if it has the key.
+	q.Limit = 1
+	return l.log.Events(ctx, q, oncelog.Stale)
+}
+
+func (selectedLog) HasTopic(string) bool { return true }
+
+func (selectedLog) TopicNames(oncelog.TopicPatterns, int) []string { return nil }

@@ -48,6 +48,7 @@ func TestRefundCatchesMistakes(t *testing.T) {
 		{"a topic without the field", shop.negateAFieldThatATopicLacks},
 		{"a manual refund", shop.refundAfterAManualRefund},
 		{"an erased charge", shop.refundAnErasedCharge},
+		{"an excluded charge", shop.excludeARefundedCharge},
 		{"two keys", shop.repeatTheEventID},
 		{"a balance without the topic", shop.refundNextToOtherBalances},
 	} {
@@ -130,6 +131,19 @@ func (s shop) refundAnErasedCharge() {
 	require.NotContains(s, s.run("refund -t usage --event-id e3 --until 2026-12-02 --yes", cli.ExitFailed, "no selected event"), "credit")
 	require.Contains(s, advice, `"oncelog refund"`)
 	require.NotContains(s, advice, "opposite")
+}
+
+func (s shop) excludeARefundedCharge() {
+	s.store("usage", "x1", "2026-12-07", `{"customer":"acme","usd":5,"status":200} --source api`)
+	s.store("usage", "x2", "2026-12-07", `{"customer":"acme","usd":5,"status":500} --source job`)
+	const refund = "refund --event-id x1 --yes -t "
+	s.run(refund+"usage", cli.ExitGood, "refunded 1 charge")
+	for _, flags := range []string{
+		"usage --where status=500", "usage --source job", "usage --until 2026-12-07", "usage --before 2", "us* --search 500",
+	} {
+		require.NotContains(s, s.run(refund+flags, cli.ExitFailed, `no selected event has the event_id "x1"`), "already")
+	}
+	s.run(refund+"usage --where status=200 --source api", cli.ExitGood, "1 already refunded")
 }
 
 func (s shop) repeatTheEventID() {

@@ -50,15 +50,27 @@ func (o *command) selectEvents(ctx context.Context) (events []*event, err error)
 	return events, nil
 }
 
-// findRefunded is for an --event-id that selects nothing. It returns the events with that key that are already refunded,
-// which a node still knows after they are gone, or else an error.
+// findRefunded is for an --event-id that selects nothing. It returns the events with that key that are gone, but
+// already refunded, or else an error.
 func (o *command) findRefunded(ctx context.Context) (events []*event, _ error) {
 	topics, err := o.selectedTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
+	// If the log still has such an event, another flag has excluded it.
+	isExcluded := make(map[string]bool)
+	byKey := oncelog.Query{Topics: o.Query.Topics, Allowed: o.Query.Allowed, EventID: o.Query.EventID}
+	for r, err := range o.log.Events(ctx, byKey, oncelog.Linearizable) {
+		if err != nil {
+			return nil, err
+		}
+		isExcluded[r.Topic] = true
+	}
 	missing := fmt.Sprintf("nothing was refunded, because no selected event has the event_id %q", o.Query.EventID)
 	for _, topic := range topics {
+		if isExcluded[topic] {
+			continue
+		}
 		key := oncelog.Key{Topic: topic, EventID: o.Query.EventID}
 		switch receipt, err := o.send(ctx, oncelog.Refund{Key: key, To: o.to, DryRun: true}); {
 		case errors.Is(err, oncelog.ErrTrimmed), errors.Is(err, oncelog.ErrErased), err != nil && !isOwnError(err):

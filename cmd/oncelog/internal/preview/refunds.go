@@ -3,6 +3,7 @@ package preview
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -22,9 +23,41 @@ func RefundIDs(charge oncelog.Key) []string {
 	return []string{own, "/refund/" + charge.EventID, charge.EventID + "/cancel"}
 }
 
-// EventsAt yields the events with a timestamp. A refund has the timestamp of its charge.
-func EventsAt(ctx context.Context, log *client.Client, at time.Time) iter.Seq2[oncelog.Record, error] {
-	return log.Events(ctx, oncelog.Query{Since: at, Until: at.Add(time.Nanosecond)}, oncelog.Linearizable)
+// PossibleCharges yields the events that some refunds with the same timestamp may belong to. A refund has the timestamp of its
+// charge, but so may all charges of a day. So if the refunds all have the same text in a field of by, the events must have it too.
+func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.Record, by []string) iter.Seq2[oncelog.Record, error] {
+	at := refunds[0].Timestamp
+	q := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond)}
+	for _, field := range by[:min(len(by), oncelog.MaxGroupFields)] {
+		// A refund copies its fields from the charge, except for the negative amounts.
+		if text := commonText(refunds, field); text != "" && text[0] != '-' {
+			q.Where = append(q.Where, quoted(field)+"="+quoted(text))
+		}
+	}
+	return log.Events(ctx, q, oncelog.Linearizable)
+}
+
+// commonText returns the text that the payloads of all events have in a field, or "" if there is none that fits into a group.
+func commonText(events []oncelog.Record, field string) (common string) {
+	fields, err := query.NewFields(field)
+	if err != nil {
+		return ""
+	}
+	for i := range events {
+		fields.Load(&query.Event{Payload: events[i].Payload})
+		text, _ := fields.Text(0)
+		if len(text) > oncelog.MaxGroupBytes || i > 0 && string(text) != common {
+			return ""
+		}
+		common = string(text)
+	}
+	return common
+}
+
+// quoted returns one side of a condition, which then means exactly this text.
+func quoted(text string) string {
+	encoded, _ := json.Marshal(text) // A string always has an encoding.
+	return string(encoded)
 }
 
 // Refunds warns if a new meter counts one of the newest refunds, but not its charge. That happens because a refund only has
@@ -81,7 +114,7 @@ func newestNegatives(ctx context.Context, log *client.Client, m *meter.Meter) (g
 func findUncounted(
 	ctx context.Context, log *client.Client, m *meter.Meter, refunds []oncelog.Record,
 ) (refund oncelog.Record, charge uint64) {
-	for r, err := range EventsAt(ctx, log, refunds[0].Timestamp) {
+	for r, err := range PossibleCharges(ctx, log, refunds, m.By) {
 		if err != nil || sumsOf(m, &r) != nil {
 			continue
 		}

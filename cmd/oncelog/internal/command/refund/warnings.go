@@ -130,23 +130,37 @@ type suspect struct {
 func (o *command) findManualRefunds(
 	ctx context.Context, refunds []oncelog.Record, charges []*event, meters []oncelog.MeterStatus,
 ) (all []suspect, _ error) {
+	groups := newGrouping(meters, charges)
+	chargeIn, err := o.chargesByGroup(ctx, charges, groups)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range refunds {
+		own := groups.of(&r)
+		if i := slices.IndexFunc(own, func(g group) bool { return chargeIn[g] != nil }); i >= 0 {
+			all = append(all, suspect{r, chargeIn[own[i]]})
+		}
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	return o.withoutKnownRefunds(ctx, all, groups)
+}
+
+// chargesByGroup returns one charge for each group that some charges with the same timestamp have. It reads them
+// again, because their payloads aren't kept.
+func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups grouping) (map[group]*event, error) {
 	selected := make(map[uint64]*event)
 	for _, e := range charges {
 		selected[e.id] = e
 	}
-	isManual := make(map[string]bool)
-	for _, r := range refunds {
-		isManual[r.EventID] = true
-	}
-	groups := newGrouping(meters, charges)
+	q := o.Query
+	q.Since = time.Unix(0, charges[0].timestamp)
+	q.Until = q.Since.Add(time.Nanosecond)
 	chargeIn := make(map[group]*event)
-	for r, err := range preview.EventsAt(ctx, o.log, refunds[0].Timestamp) {
+	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
 			return nil, err
-		}
-		// The known refund of a charge that isn't selected is harmless too.
-		for _, id := range preview.RefundIDs(r.Key()) {
-			delete(isManual, id)
 		}
 		if e := selected[r.ID]; e != nil {
 			for _, g := range groups.of(&r) {
@@ -154,13 +168,29 @@ func (o *command) findManualRefunds(
 			}
 		}
 	}
-	for _, r := range refunds {
-		own := groups.of(&r)
-		if i := slices.IndexFunc(own, func(g group) bool { return chargeIn[g] != nil }); i >= 0 && isManual[r.EventID] {
-			all = append(all, suspect{r, chargeIn[own[i]]})
+	return chargeIn, nil
+}
+
+// withoutKnownRefunds leaves out the suspects whose keys show that they refund a charge that isn't selected.
+func (o *command) withoutKnownRefunds(ctx context.Context, suspects []suspect, groups grouping) ([]suspect, error) {
+	var refunds []oncelog.Record
+	isManual := make(map[string]bool)
+	for _, s := range suspects {
+		refunds = append(refunds, s.refund)
+		isManual[s.refund.EventID] = true
+	}
+	for r, err := range preview.PossibleCharges(ctx, o.log, refunds, groups.fields()) {
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range preview.RefundIDs(r.Key()) {
+			delete(isManual, id)
+		}
+		if len(isManual) == 0 {
+			break
 		}
 	}
-	return all, nil
+	return slices.DeleteFunc(suspects, func(s suspect) bool { return !isManual[s.refund.EventID] }), nil
 }
 
 // grouping finds an event's group in each of some meters.
@@ -192,6 +222,15 @@ func newGrouping(meters []oncelog.MeterStatus, charges []*event) grouping {
 		return balances
 	}
 	return plain
+}
+
+// fields returns the fields that the meters group by.
+func (g grouping) fields() (names []string) {
+	for _, m := range g {
+		names = append(names, m.By...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // of ignores the meters' conditions, which may have changed since the event was counted.

@@ -61,7 +61,7 @@ func (p *Payloads) CheckFields(source io.Reader, order DateOrder) error {
 	for r.ids.used == 0 || r.times.used == 0 {
 		_, err := r.read()
 		if errors.Is(err, io.EOF) {
-			return errors.Join(r.ids.unusedError(), r.times.unusedError())
+			return r.wrapper.explain(errors.Join(r.ids.unusedError(), r.times.unusedError()))
 		}
 		if invalid, ok := errors.AsType[*LineError](err); ok && !invalid.Skippable {
 			break // Publishing reports this error, after the lines before it.

@@ -29,6 +29,8 @@ type jsonReader struct {
 	array *jsonArray
 	// broken is set after a syntax error, until the reader has found the next event.
 	broken *brokenValue
+	// begun is set once the reader has tried to read an event.
+	begun bool
 }
 
 // jsonArray is an array that is being read.
@@ -104,6 +106,7 @@ func (j *jsonReader) read() (Batch, error) {
 			}
 		default:
 			one, err := j.readEvent()
+			j.begun = true
 			if err != nil || a == nil || a.split {
 				return one, err
 			}
@@ -172,7 +175,18 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	if kind := value.Kind(); kind != '{' && kind != '[' && (a == nil || a.elements == 1 && a.line == line) {
 		j.broken = &brokenValue{lastLine: line}
 	}
-	return Batch{}, &LineError{line, t.cause(value, err), true}
+	return Batch{}, &LineError{line, j.wrapperAt(value).explain(t.cause(value, err)), true}
+}
+
+// wrapperAt returns the wrapper that a text begins with, if that's the input's first value, or else nil.
+func (j *jsonReader) wrapperAt(text []byte) *wrapper {
+	if j.begun || j.array != nil {
+		return nil
+	}
+	return findWrapper(text, func(element []byte) bool {
+		_, err := j.event(element)
+		return err == nil
+	})
 }
 
 // syntaxError explains an error of the decoder, and notes what to skip if reading continues.
@@ -185,7 +199,7 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case errors.Is(err, errLongEvent):
-		at, err = start, errLongEvent
+		at, err = start, j.wrapperAt(t.held).explain(errLongEvent)
 	case !isSyntax || errors.Is(err, t.err): // the source failed
 		return &LineError{t.lineAt(start), t.err, false}
 	case errors.Is(err, io.ErrUnexpectedEOF) && j.array != nil:

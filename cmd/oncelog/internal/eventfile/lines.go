@@ -32,6 +32,9 @@ type lineReader struct {
 	// ids and times follow whether the lines have the fields that the flags name.
 	ids, times fieldUse
 	warnings   *warnings
+	// begun is set after the first line that isn't blank, and wrapper if that line begins with one.
+	begun   bool
+	wrapper *wrapper
 }
 
 func newLineReader(t *text, p *Payloads, w *warnings) *lineReader {
@@ -50,6 +53,7 @@ func (r *lineReader) read() (Batch, error) {
 		number := r.text.line
 		line, err := r.text.readLine()
 		if errors.Is(err, errLongEvent) {
+			r.warnOfWrapper()
 			_ = r.text.dropLine() // If the source fails, the next read reports that.
 			return Batch{}, &LineError{Line: number, Err: errLongLine, Skippable: true}
 		}
@@ -66,6 +70,7 @@ func (r *lineReader) read() (Batch, error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
+		r.warnOfWrapper()
 		untimed := r.times.unused
 		event, err := r.event(bytes.TrimRight(line, "\r\n"))
 		if err != nil {
@@ -74,6 +79,26 @@ func (r *lineReader) read() (Batch, error) {
 		b := single(event, number)
 		b.LacksTime = r.times.unused > untimed
 		return b, nil
+	}
+}
+
+// warnOfWrapper warns if the input begins with a wrapper. It looks at all that has arrived, because an
+// indented wrapper has many lines.
+func (r *lineReader) warnOfWrapper() {
+	if r.begun {
+		return
+	}
+	r.begun = true
+	text := bytes.TrimPrefix(r.text.held, []byte(byteOrderMark))
+	hasID := func(payload []byte) bool {
+		_, err := r.id(payload)
+		return err == nil
+	}
+	line := bytes.TrimPrefix(r.text.held[:r.text.next], []byte(byteOrderMark))
+	// Next to other members, an array only counts if --event-id-from fits its element, but not the line.
+	r.wrapper = findWrapper(text, func(element []byte) bool { return hasID(element) && !hasID(line) })
+	if r.wrapper != nil {
+		r.warnings.say("--lines doesn't split the object on line %d into its elements; %s", r.text.line, r.wrapper.advice())
 	}
 }
 

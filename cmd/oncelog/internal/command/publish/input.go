@@ -281,7 +281,7 @@ func (p *publication) skip(invalid *eventfile.LineError) {
 func (p *publication) withKeepGoing(err error) error {
 	invalid, ok := errors.AsType[*eventfile.LineError](err)
 	switch {
-	case !ok || !invalid.Skippable:
+	case !ok || !invalid.Skippable || eventfile.IsAboutWrapper(err):
 	case p.maySkipInvalid() || errors.As(err, new(tooOldError)):
 		return fmt.Errorf("%w; to skip such lines, add --keep-going", err)
 	case p.keepGoing:

@@ -144,7 +144,8 @@ export { startNode } from "oncelog/testing";
 await log.publish("order", {}, { eventId: undefined, signal: new AbortController().signal });
 export const describe = (error: Conflict | Invalid) => (error instanceof Conflict ? "" : error.message);
 `
-	require.NoError(t, os.WriteFile(dir+"/readme.mts", []byte(code+mistake), 0o600))
+	paging := pagingRecipe(t, "httpapi/typescript/README.md", "ts")
+	require.NoError(t, os.WriteFile(dir+"/readme.mts", []byte(code+paging+mistake), 0o600))
 	require.NoError(t, os.WriteFile(dir+"/required.cts", []byte(`export { Client } from "oncelog";
 export { startNode } from "oncelog/testing";`), 0o600))
 	run(t, dir, env, "tsc", "--strict", "--noEmit", "--module", "node16", "--target", "es2022", "--skipDefaultLibCheck",

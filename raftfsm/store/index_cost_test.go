@@ -119,6 +119,16 @@ func TestAShortSpanCostsNoMoreWithTheIndex(t *testing.T) {
 	}
 }
 
+func TestASmallCustomersListReadsTheNewestEventsOnce(t *testing.T) {
+	t.Parallel()
+	callOf := func(n int) call { return call{customer: fmt.Sprint("c", n%2000), second: n} }
+	s := indexedBy(t, 20_000, 20_000, callOf)
+	addCalls(t, s, 20_000, 22_000, tenEvents, callOf)
+	found, visits := listWithCost(t, s, oncelog.Query{Where: []string{"customer=c7"}, Order: oncelog.ByTimeDescending, Limit: 50})
+	require.Len(t, found, 11)
+	require.InDelta(t, 200+10, visits, 1, "the blocks that the index lacks, and one for each candidate")
+}
+
 // manyFiles returns a store with more files than one step looks at. Only the last, incomplete one has the customer "new".
 func manyFiles(t *testing.T) *Store {
 	const complete = 3 * read.StepLookups * 100

@@ -45,6 +45,8 @@ type fieldScan struct {
 	lead int
 	// isBehind means that the way by parts has moved the search's key examined since byTime began.
 	isBehind bool
+	// isSpanShort is the result of [partList.isSpanShort].
+	isSpanShort bool
 }
 
 // newFieldScan returns the scan for a search that has just begun.
@@ -54,7 +56,8 @@ func newFieldScan(search *timeSearch) *fieldScan {
 	// The result needs up to one block for each event anyway, so a small customer's page needn't wait for the time index.
 	sc.lead = -min(fewFreeBlocks+2*search.most, MostFreeBlocks) * blockEffort
 	// But a short span of time may only have a few blocks, even if late events make it overlap every file.
-	if sc.parts.isSpanShort() {
+	sc.isSpanShort = sc.parts.isSpanShort()
+	if sc.isSpanShort {
 		sc.lead = trialEffort
 	}
 	return sc
@@ -134,7 +137,8 @@ func (sc *fieldScan) nextInPart(r *view.Reader, p *part) (layout.Block, error) {
 		sc.dropFirst()
 		return b, nil
 	}
-	if !p.isIndexed {
+	// If the newest events haven't even filled a page, the time index would only read them a second time.
+	if !p.isIndexed && (sc.isSpanShort || sc.search.last() != nil) {
 		sc.lead += blockEffort + b.Len()
 	}
 	sc.search.within = layout.Always

@@ -65,8 +65,8 @@ type Operator interface {
 	// frame comes immediately, and then each new one. A slow caller skips frames, but gets the
 	// changes in them with the newest frame.
 	Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Frame])
-	// Ready returns nil if the node knows a leader and is up to date. Otherwise the error describes
-	// the reason.
+	// Ready returns nil if the node knows a leader, is up to date and has a vote. Otherwise the error
+	// describes the reason.
 	Ready(ctx context.Context) error
 	// Backup returns a backup of the whole log and its exact size in bytes. The caller must close
 	// it. The server requests only one backup at a time.

@@ -53,8 +53,9 @@ func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Fra
 	}
 }
 
-// Ready returns nil if the node can serve requests: its log accepts events, it has caught up with
-// the leader, and its disk has enough space. Otherwise, the error names the problem.
+// Ready returns nil if the node can serve requests, and another node may stop: its log accepts events, it has caught
+// up with the leader, its disk has enough space, it has a vote, and any dead node that it replaces was removed.
+// Otherwise, the error names the problem. A new node already serves requests a few seconds before it's ready.
 func (n *Node) Ready(ctx context.Context) error {
 	if err := n.checkServing(oncelog.ErrUnavailable); err != nil {
 		return err
@@ -70,7 +71,13 @@ func (n *Node) Ready(ctx context.Context) error {
 	if err := n.group.CatchUp(ctx); err != nil {
 		return err
 	}
-	return n.guard.MayAccept(oncelog.ErrUnavailable)
+	if err := n.guard.MayAccept(oncelog.ErrUnavailable); err != nil {
+		return err
+	}
+	if err := n.cluster.CheckVote(ctx); err != nil {
+		return fmt.Errorf("%w: %w", oncelog.ErrUnavailable, err)
+	}
+	return nil
 }
 
 // TransferLeadership hands leadership to the node named to, or to any other node if to is "". It

@@ -149,6 +149,7 @@ func (n *Node) close() error {
 		if drains {
 			n.api.Drain(moving)
 		}
+		n.cluster.WarnBeforeStop(ctx)
 		closed <- n.shutdown(ctx)
 	}()
 	select {

@@ -24,6 +24,8 @@ type simulatedFault struct {
 	isPossible func(s *simulation, victim *cluster.Node) bool
 }
 
+const allReplaced = "replace all machines"
+
 var (
 	crashFault      = simulatedFault{"crash", (*simulation).crash, isRunning}
 	unheardHandover = simulatedFault{"handover, heard late", (*simulation).handOverUnheard, nil}
@@ -53,6 +55,7 @@ var (
 	clusterFaults = []simulatedFault{
 		{"crash all", (*simulation).crashAll, isRunning},
 		{"replace", (*simulation).replace, (*simulation).mayReplace},
+		{allReplaced, (*simulation).replaceAll, (*simulation).mayReplaceAll},
 		{"handover", (*simulation).handOver, isRunning},
 		{"handover, then isolate", (*simulation).handOverAndIsolate, isRunning},
 		unheardHandover,
@@ -281,8 +284,29 @@ func (s *simulation) replace(n *cluster.Node) {
 	s.start(n)
 }
 
-// mayReplace reports whether the cluster can lose a disk.
-func (s *simulation) mayReplace(*cluster.Node) bool { return !s.isReplacing() }
+// mayReplace reports whether the cluster can lose a disk. Like a deployment, it only asks the last replacement whether it's ready.
+func (s *simulation) mayReplace(*cluster.Node) bool {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 100*time.Millisecond)
+	defer cancel()
+	return !s.isReplacing() || rig.CheckReady(ctx, s.replaced) == nil
+}
+
+// replaceAll gives one node after another an empty disk, as soon as the last one is ready.
+func (s *simulation) replaceAll(*cluster.Node) {
+	s.heal()
+	for _, i := range s.random.Perm(s.plan.nodes) {
+		if last := s.replaced; last != nil {
+			isReady := func(ctx context.Context) error { return rig.CheckReady(ctx, last) }
+			require.NoError(s.t, s.cluster.Await(s.t.Context(), last.Name()+" to be ready", isReady))
+		}
+		n := s.cluster.Nodes()[i]
+		s.note("  replace %s", n)
+		s.replace(n)
+	}
+}
+
+// mayReplaceAll allows that once in a seed, because it takes long.
+func (s *simulation) mayReplaceAll(*cluster.Node) bool { return s.faults[allReplaced] == 0 }
 
 // isReplacing reports whether any node may still count on the member that was last replaced.
 func (s *simulation) isReplacing() bool {

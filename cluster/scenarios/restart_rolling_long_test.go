@@ -84,3 +84,23 @@ func TestNodeGoneForGoodIsReplaced(t *testing.T) {
 	tr.verify(t, report)
 	rig.RequireOneCluster(t, c)
 }
+
+// A deployment replaces one machine after another with an empty one, and only waits until that is ready.
+func TestAllMachinesAreReplacedOneByOne(t *testing.T) {
+	t.Parallel()
+	c := rig.Processes(t)
+	const between = 500
+	tr := newTrial(t, c, steady)
+	report := tr.run(t, func(ctx context.Context) {
+		require.NoError(t, tr.meter.WaitAcked(ctx, between))
+		for _, n := range c.Nodes() {
+			require.NoError(t, n.Stop(ctx))
+			require.NoError(t, os.RemoveAll(n.Dir()))
+			require.NoError(t, n.Start())
+			require.NoError(t, c.Await(ctx, n.Name()+" to be ready", func(ctx context.Context) error { return rig.CheckReady(ctx, n) }))
+		}
+		require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+between), "writes continue")
+	})
+	tr.verify(t, report)
+	rig.RequireOneCluster(t, c)
+}

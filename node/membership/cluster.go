@@ -134,14 +134,19 @@ func (c *Cluster) present() (others []uuid.UUID) {
 	return others
 }
 
+// reachable returns the other nodes that are known to be alive.
+func (c *Cluster) reachable() []uuid.UUID {
+	if c.Responding == nil {
+		return c.present()
+	}
+	return union(c.present(), c.Responding()) // a firewall may block only gossip
+}
+
 // Ask returns the status of this node, and of each node that is known to be alive and that responds in
 // time. The monitor calls it every second. The guards of the membership work with the same
 // responses (see Run).
 func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
-	asked := c.present()
-	if c.Responding != nil {
-		asked = union(asked, c.Responding()) // a firewall may block only gossip
-	}
+	asked := c.reachable()
 	if c.Group.State() != raft.Leader && c.Group.Silence() > maxSilence {
 		asked = c.everyone() // the leader may have removed this node while gossip didn't work
 	}

@@ -9,6 +9,7 @@
 //   - It forms a cluster from new nodes, or waits until an existing cluster adds this node (bootstrap.go).
 //   - As leader, it adds new nodes, gives them a vote when they have caught up, and removes nodes that
 //     were replaced (changes.go) or told to leave (leave.go).
+//   - It knows whether the majority can rely on this node, and whether it needs this node (majority.go).
 //   - It hands leadership to another voter (transfer.go).
 //   - It detects whether this node was removed (removed.go).
 //   - It detects whether this node's disk was reset to an older state (regression.go).

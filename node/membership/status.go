@@ -118,6 +118,8 @@ type Status struct {
 	Lineage bool `json:"lineage"`
 	// Service is the phase of the service that node.Serve runs, or 0 without one. Earlier versions omit it.
 	Service int32 `json:"service,omitzero"`
+	// Stopping means that the node or its service was told to stop. Earlier versions omit it.
+	Stopping bool `json:"stopping,omitzero"`
 	// These two would belong in Vitals, which must stay comparable. Earlier versions omit them.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`

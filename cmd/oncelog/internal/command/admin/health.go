@@ -18,7 +18,8 @@ func NewHealthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Check whether a node is ready",
-		Long: `Check whether a node is ready: it knows the leader and is up to date.
+		Long: `Check whether a node is ready: it knows the leader, is up to date and has a vote.
+Once a new or restarted node is ready, you can take the next one down.
 
 If the node isn't ready, the command prints the reason and exits with status 1.`,
 		Args: cli.MaxArgs(0),

@@ -1,12 +1,15 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -106,11 +109,92 @@ func TestAViewShowsEachAcknowledgedEventOrFails(t *testing.T) {
 			})
 		}
 		readers.Wait()
-		require.LessOrEqual(t, time.Since(begun), 2*time.Minute, "the readers don't fail one after the other")
+		require.LessOrEqual(t, time.Since(begun), 66*time.Second, "the readers don't fail one after the other")
 		leader.restart()
 		followers[1].restart()
 		requireShows(t, view, want...)
 		require.Equal(t, len(want), applied)
+	})
+}
+
+func TestAWaitWithoutProgressCountsTowardAViewsTimeout(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		leader, followers := leaderOf(t, startCluster(t))
+		log, err := followers[0].Client(client.WithTimeout(timeout))
+		require.NoError(t, err)
+		defer log.Close()
+		require.NoError(t, errors.Join(leader.Crash(), followers[1].Crash()))
+		var readers sync.WaitGroup
+		for _, q := range []oncelog.Query{{}, {Where: []string{"value"}}} {
+			view := client.NewView(log, q, addKey)
+			for _, delay := range []time.Duration{0, time.Millisecond, time.Second, 7 * time.Second} {
+				readers.Go(func() {
+					time.Sleep(delay)
+					begun := time.Now()
+					assert.ErrorIs(t, view.Read(t.Context(), nil), oncelog.ErrUnavailable)
+					assert.WithinRange(t, time.Now(), begun.Add(timeout), begun.Add(timeout+timeout/10), "the call after %s", delay)
+				})
+			}
+		}
+		readers.Wait()
+	})
+}
+
+// The first call uses the state for most of the timeout, and a request takes longer than the rest.
+func TestAWaitForASuccessfulReadLeavesTheWholeTimeout(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "alone")
+		c.Middleware = func(api http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				time.Sleep(3 * time.Second)
+				api.ServeHTTP(w, r)
+			})
+		}
+		log, err := startAlone(t, c).Client(client.WithTimeout(10 * time.Second))
+		require.NoError(t, err)
+		defer log.Close()
+		view := client.NewView(log, oncelog.Query{}, addKey)
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { assert.NoError(t, view.Read(t.Context(), func(*[]string) { time.Sleep(8 * time.Second) })) })
+		time.Sleep(2 * time.Second)
+		requireShows(t, view)
+	})
+}
+
+func TestAViewLogsItsWarningsOnce(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n, _ := embed(t, testNode(t, "alone"))
+		var output bytes.Buffer
+		log, err := n.Client(client.WithLogger(slog.New(slog.NewTextHandler(&output, nil))))
+		require.NoError(t, err)
+		defer log.Close()
+		pattern := client.NewView(log, oncelog.Query{Topics: []string{"ord*"}}, addKey)
+		typo := client.NewView(log, oncelog.Query{Where: []string{"vaule>0"}}, addKey)
+		prefix := client.NewView(log, oncelog.Query{Allowed: oncelog.TopicPatterns{"ord*"}}, addKey)
+		requireShows(t, pattern)
+		requireShows(t, typo)
+		requireShows(t, prefix)
+		require.Empty(t, output.String(), "an empty log has no topics yet")
+
+		publishNew(t, n, "a", "b", "c")
+		for erased := range uint64(2) { // Each erasure makes the views start over.
+			erasePosition(t, n, erased+1)
+			requireShows(t, pattern)
+			requireShows(t, typo)
+		}
+		requireShows(t, prefix, "c")
+
+		var warnings []oncelog.Warning
+		ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) { warnings = append(warnings, w) })
+		require.NoError(t, client.NewView(log, oncelog.Query{Topics: []string{"odrer"}}, addKey).Read(ctx, nil))
+		require.Len(t, warnings, 1)
+		require.Regexp(t, `ord\*.*no such topic.*\n.*vaule`, output.String())
+		require.Equal(t, 2, strings.Count(output.String(), "\n"), output.String())
 	})
 }
 

@@ -124,8 +124,8 @@ func WithTimeout(d time.Duration) Option {
 func WithConflictErrors() Option { return func(s *settings) { s.conflicts = true } }
 
 // WithLogger makes the client log what it does on its own: when a node stops responding (warning)
-// and responds again (info), and each retry (debug). Workers log there what would otherwise go to
-// [slog.Default].
+// and responds again (info), and each retry (debug). Workers and views log there what would
+// otherwise go to [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l } }
 
 // WithRecovery makes [Consumer.Run] and [Consumer.RunDead] survive a panic in a handler. They log it with its stack,

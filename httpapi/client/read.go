@@ -120,6 +120,8 @@ type eventReader struct {
 	responded bool
 	// retryAfter is how long the node asked the client to wait before its next request.
 	retryAfter time.Duration
+	// waited is how much of the time for the first response is already used up.
+	waited time.Duration
 }
 
 // read requests the remaining events from one node after the other. It ends when take returns nil:
@@ -134,6 +136,8 @@ func (r *eventReader) read(
 		if r.complete() {
 			return nil
 		}
+		b.extend(-r.waited)
+		r.waited = 0
 		call.method = http.MethodGet
 		call.path = r.path()
 		call.log = r.query.Log

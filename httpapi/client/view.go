@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,11 @@ type View[S any] struct {
 	client *Client
 	query  oncelog.Query
 	apply  func(*S, oncelog.Record)
-	// begun counts the catch-ups that have begun, and steps their events and completed requests.
-	begun, steps atomic.Uint64
+	// begun counts the catch-ups that have begun.
+	begun atomic.Uint64
+	// advanced is the time from created to the last event or completed request.
+	created  time.Time
+	advanced atomic.Int64
 
 	// turn is the lock for the fields below. The wait for a mutex would ignore the context, and stop the time
 	// inside synctest.Test.
@@ -33,6 +37,10 @@ type View[S any] struct {
 	rest oncelog.Query
 	// epoch is the log's epoch from when state began, or "" before the first response.
 	epoch string
+	// stalled is how much of the next request's time limit its call has spent waiting for its turn.
+	stalled time.Duration
+	// hasWarned is set once the view has dealt with the warnings about its query.
+	hasWarned bool
 }
 
 // NewView returns a view of the events that match q, which must have no Order, Limit, After or Before.
@@ -44,17 +52,22 @@ type View[S any] struct {
 // A view starts with the events that retention has left. If the state needs all events, as a sum does, set q.Whole
 // to 1. Read then fails with an [oncelog.ErrTrimmed] instead of showing a state that lacks some.
 //
+// The view logs the node's warnings about q once, for example about a misspelled field, unless the context of Read
+// has [OnWarning].
+//
 // A view has these limits:
-//   - Any erasure rebuilds every view, whatever its topics are. That takes 1 to 2 µs per event.
+//   - Any erasure rebuilds every view, whatever its topics are. That takes 1 to 2 µs per event. While erasures come
+//     faster than that, a Read whose deadline is too short for the whole rebuild never succeeds.
 //   - Erased events stay in the view's memory until its next Read.
 //   - The state keeps events that retention removes later, so a view that started earlier can show more.
 func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.Record)) *View[S] {
-	return &View[S]{client: c, query: q, apply: apply, turn: make(chan struct{}, 1)}
+	return &View[S]{client: c, query: q, apply: apply, created: time.Now(), turn: make(chan struct{}, 1)}
 }
 
 // Read calls read with a state that has every matching event that any node had acknowledged before the call, and
 // no event that was erased before it. If Read can't make sure of that, for example without a majority, it returns an
-// error instead. The next call continues where this one has stopped. Concurrent calls share their requests.
+// error instead. The next call continues where this one has stopped, unless the view must start over. Concurrent
+// calls share their requests, and a wait for another call that makes no progress counts toward the client's timeout.
 //
 // Unless ctx has a deadline, Read takes as long as it keeps loading events. One of the client's targets must have
 // version 0.12.0 or later, and so must every node behind a load balancer. Otherwise, the error is an [errors.ErrUnsupported].
@@ -67,12 +80,14 @@ func (v *View[S]) Read(ctx context.Context, read func(state *S)) error {
 		return fmt.Errorf("%w: a view's query must have no Order, Limit, After or Before", oncelog.ErrInvalidQuery)
 	}
 	earlier := v.begun.Load() // These catch-ups may lack the caller's own event.
-	if err := v.takeTurn(ctx); err != nil {
+	called := time.Now()
+	if err := v.takeTurn(ctx, called); err != nil {
 		return err
 	}
 	defer func() { <-v.turn }()
 	if v.finished <= earlier {
 		number := v.begun.Add(1)
+		v.stalled = v.stalledSince(called)
 		v.finished = 0 // A catch-up that starts over and then fails leaves half a state.
 		if err := v.catchUp(ctx); err != nil {
 			return err
@@ -86,10 +101,10 @@ func (v *View[S]) Read(ctx context.Context, read func(state *S)) error {
 }
 
 // takeTurn locks the view. The client's time limit starts again while another call keeps loading events.
-func (v *View[S]) takeTurn(ctx context.Context) error {
+func (v *View[S]) takeTurn(ctx context.Context, called time.Time) error {
 	for {
-		steps := v.steps.Load()
-		waiting, cancel := v.client.limit(ctx, request{}, time.Now())
+		progress := v.lastProgress(called)
+		waiting, cancel := v.client.limit(ctx, request{}, progress)
 		select {
 		case v.turn <- struct{}{}:
 			cancel()
@@ -97,10 +112,30 @@ func (v *View[S]) takeTurn(ctx context.Context) error {
 		case <-waiting.Done():
 			cancel()
 		}
-		if ctx.Err() != nil || v.steps.Load() == steps {
+		if ctx.Err() != nil || v.lastProgress(called).Equal(progress) {
 			return &noAnswerError{fmt.Errorf("the view is catching up: %w", ended(waiting)), oncelog.ErrUnavailable}
 		}
 	}
+}
+
+// stalledSince returns how much of a call's wait for its turn counts toward its time limit.
+func (v *View[S]) stalledSince(called time.Time) time.Duration {
+	if v.finished > 0 { // The call has only waited for successful ones, or for their read functions.
+		return 0
+	}
+	// The outage may have just ended. A request without any time would make a healthy node seem silent.
+	most := cmp.Or(v.client.timeout, callTimeout) / 10 * 9
+	return min(time.Since(v.lastProgress(called)), most)
+}
+
+func (v *View[S]) noteProgress() { v.advanced.Store(int64(time.Since(v.created))) }
+
+// lastProgress returns when the view last advanced, or called if that is later.
+func (v *View[S]) lastProgress(called time.Time) time.Time {
+	if advanced := v.created.Add(time.Duration(v.advanced.Load())); advanced.After(called) {
+		return advanced
+	}
+	return called
 }
 
 // goal is the log as of a catch-up's first response. Later events and erasures don't change it, so they can't keep
@@ -142,10 +177,13 @@ func (v *View[S]) load(ctx context.Context) error {
 			v.rest.Whole = trimmed.First
 			continue
 		}
-		if err != nil || v.rest.After >= g.newest {
+		if err != nil {
 			return err
 		}
-		v.steps.Add(1)
+		v.noteProgress()
+		if v.rest.After >= g.newest {
+			return nil
+		}
 		if time.Since(begun) < quickStride {
 			stride *= 2
 		} else {
@@ -173,7 +211,8 @@ const (
 // loadStride applies the events of the next positions.
 func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error {
 	continues := v.rest.After > 0
-	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, skipsReview: continues}
+	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, skipsReview: continues, waited: v.stalled}
+	v.stalled = 0
 	last := r.query.After + stride
 	r.query.Before = last + 1
 	get := request{accept: "application/json", searches: r.query.IsFiltered() || isRangeByID(&r.query), asksForEpoch: true}
@@ -181,6 +220,11 @@ func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error 
 		newest, err := strconv.ParseUint(res.Header.Get(newestHeader), 10, 64)
 		if err != nil {
 			return fmt.Errorf("client: %w: its %s: %w", wire.ErrAnswer, newestHeader, err)
+		}
+		// In an empty log, every topic is unknown. The view's next request gets warnings again.
+		if newest > 0 && !v.hasWarned {
+			v.hasWarned = true
+			v.client.logViewWarnings(ctx, res.Header)
 		}
 		if err := v.aim(g, res.Header.Get(epochHeader), newest); err != nil {
 			return err
@@ -216,6 +260,6 @@ func (v *View[S]) add(r oncelog.Record, _ error) (more bool) {
 	v.state = nil // If apply panics, and a caller such as net/http recovers, the state may have half of the event.
 	v.apply(state, r)
 	v.state = state
-	v.steps.Add(1)
+	v.noteProgress()
 	return true
 }

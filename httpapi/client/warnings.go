@@ -15,7 +15,8 @@ type warningKey struct{}
 // OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
 // warning about their query. They call it before they yield the first event, in the goroutine that
 // iterates. [Client.Consumer], [Client.AwaitConsumer] and [Client.ConsumerState] do the same for a
-// consumer's settings, and [Client.CreateMeter] for a meter's. The warnings of [Client.Aggregate] are in its result.
+// consumer's settings, and [Client.CreateMeter] for a meter's. [View.Read] does it whenever its view starts from the
+// beginning. The warnings of [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
 }
@@ -53,4 +54,14 @@ func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 			logger.WarnContext(ctx, "a meter has another keep", "detail", w.Detail)
 		}
 	})
+}
+
+// logViewWarnings logs the warnings about a view's query, unless the caller takes them.
+func (c *Client) logViewWarnings(ctx context.Context, h http.Header) {
+	if ctx.Value(warningKey{}) != nil {
+		return
+	}
+	for _, w := range wire.WarningsOf(h) {
+		cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "a view's query may have a mistake", "detail", w.String())
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -180,6 +181,50 @@ func TestWhatServeReturns(t *testing.T) {
 		})
 	}
 	require.ErrorIs(t, Serve(t.Context(), Config{}, nil), ErrConfig)
+}
+
+// The replica loses its majority during a job, or while its worker is idle.
+func TestServeReturnsALostAcknowledgment(t *testing.T) {
+	t.Parallel()
+	for name, job := range map[string]time.Duration{
+		"no job": 0, "a job that ends before the signal": time.Second, "a job that ends after the signal": 5 * time.Second,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T) {
+				other := startAlone(t, testNode(t, "n1"))
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				loseMajority := func() {
+					assert.NoError(t, other.Crash())
+					time.AfterFunc(3*time.Second, stop)
+				}
+				err := Serve(ctx, testNode(t, "n2", other.GossipAddr()), func(ctx context.Context, n *Node) error {
+					require.Eventually(t, func() bool { return len(n.group.Voters()) == 2 }, time.Minute, time.Second)
+					log, err := n.Client()
+					require.NoError(t, err)
+					defer log.Close()
+					team, err := log.Consumer(ctx, "mail", oncelog.ConsumerSettings{Lanes: 1})
+					require.NoError(t, err)
+					if job == 0 {
+						time.AfterFunc(time.Second, loseMajority)
+					} else {
+						publishNew(t, n, "a")
+					}
+					return team.Run(ctx, func(context.Context, client.Delivery) error {
+						loseMajority()
+						time.Sleep(job)
+						return nil
+					})
+				})
+				if job == 0 {
+					require.NoError(t, err)
+					return
+				}
+				require.ErrorContains(t, err, "wasn't acknowledged")
+			})
+		})
+	}
 }
 
 func TestAHandlersPanicIsAFailedAttempt(t *testing.T) {

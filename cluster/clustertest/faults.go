@@ -16,7 +16,7 @@ func (c *Cluster) Crash(n *Node) {
 // Stop stops a node cleanly. A leader first hands over its leadership.
 func (c *Cluster) Stop(n *Node) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.stopTimeout())
 	defer cancel()
 	c.must(n.Stop(ctx))
 }

@@ -20,9 +20,10 @@ type serviceFunc = func(context.Context, *node.Node, net.Listener) error
 // WithService runs service with each start of each node, as [node.Serve] does. l accepts the connections to
 // [Cluster.ServiceAddr]. The test fails if service returns before its context ends, or fails during [Cluster.Stop].
 //
-// [Cluster.Stop] ends the service's context, and waits until service has returned. [Cluster.Crash] first breaks the
-// service's connections and its node, so the service can't report its work. Go can't kill its goroutines, so they
-// can still call your mocks, even after a restart. They must end when the test does.
+// [Cluster.Stop] ends the service's context, and waits until service has returned: for up to a minute, or an hour
+// inside synctest.Test. [Cluster.Crash] first breaks the service's connections and its node, so the service can't
+// report its work. Go can't kill its goroutines, so they can still call your mocks, even after a restart. They must end
+// when the test does.
 func WithService(service func(ctx context.Context, n *node.Node, l net.Listener) error) Option {
 	return func(s *settings) { s.service = service }
 }
@@ -83,10 +84,7 @@ func (c *Cluster) awaitServices() {
 	for _, port := range c.services.ports {
 		_ = port.Close()
 	}
-	limit := timeout
-	if isInBubble() {
-		limit = time.Hour // A job may sleep for long, and without the nodes, virtual time costs nothing.
-	}
+	limit := c.stopTimeout()
 	returned := make(chan struct{})
 	go func() {
 		c.services.running.Wait()
@@ -97,6 +95,14 @@ func (c *Cluster) awaitServices() {
 	case <-time.After(limit):
 		c.t.Errorf("clustertest: a service still runs %s after the test; it must return when its context ends", limit)
 	}
+}
+
+// stopTimeout limits the wait for a node or its service to end.
+func (c *Cluster) stopTimeout() time.Duration {
+	if c.services != nil && isInBubble() {
+		return time.Hour // A job may sleep for long, which costs little on virtual time.
+	}
+	return timeout
 }
 
 // start starts one run of a node with its service.

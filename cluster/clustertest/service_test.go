@@ -91,6 +91,24 @@ func TestACrashDoesNotWaitForAService(t *testing.T) {
 	})
 }
 
+func TestAStopWaitsForALongJobOnVirtualTime(t *testing.T) {
+	t.Parallel()
+	nodetest.SkipShort(t)
+	synctest.Test(t, func(t *testing.T) {
+		var finished atomic.Int64
+		slow := func(ctx context.Context, _ *node.Node, _ net.Listener) error {
+			<-ctx.Done()
+			time.Sleep(2 * time.Minute)
+			finished.Add(1)
+			return nil
+		}
+		c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithService(slow))
+		c.Restart(c.Nodes()[0])
+		c.Stop(c.Nodes()[0])
+		require.EqualValues(t, 2, finished.Load())
+	})
+}
+
 func TestAServiceThatEndsEarlyFailsTheTest(t *testing.T) {
 	t.Parallel()
 	nodetest.SkipShort(t)

@@ -489,3 +489,16 @@ func TestAFailureAfterTheConsumerHasMoreTopics(t *testing.T) {
 	_, ids = claim()
 	require.Equal(t, []uint64{2, 3}, ids)
 }
+
+func TestTheErrorAboutLanesNamesThePositionToContinueAt(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n, log := embed(t, testNode(t, "alone"))
+		publishNew(t, n, "a", "b", "c", "d")
+		_, err := log.Consumer(t.Context(), "mail", oncelog.ConsumerSettings{After: 3})
+		require.NoError(t, err)
+		_, err = log.Consumer(t.Context(), "mail", oncelog.ConsumerSettings{Lanes: 3})
+		require.ErrorIs(t, err, oncelog.ErrFixed)
+		require.Regexp(t, `another name.*"after".*position, which is 3$`, err.Error())
+	})
+}

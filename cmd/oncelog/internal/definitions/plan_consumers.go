@@ -2,6 +2,7 @@ package definitions
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
@@ -14,7 +15,7 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 		p.planNewConsumer(c)
 		return
 	}
-	const remedy = "add a second consumer with a new name"
+	remedy := fmt.Sprintf("add a second consumer with a new name and after = %d, which is this one's position", existing.Done)
 	has := existing.ConsumerSettings
 	changed := differences(consumerKeys, completed(has, has), completed(c.want, has))
 	// A node keeps what a request leaves out, so only the differences are sent.

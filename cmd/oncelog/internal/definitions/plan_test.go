@@ -149,7 +149,7 @@ func TestPlans(t *testing.T) {
 		"listed settings":      {consumer + "lease = '5s' | attempts = 3", consumer + "lease = '5s' | attempts = 3", "$", nil},
 		"omitted conditions":   {consumer + "where = 'a=1'", consumer, "LOSS c where", nil},
 		"omitted source":       {consumer + "source = 'a'", consumer, `f:1: .* write source = "a"`, nil},
-		"fixed lanes":          {consumer + "lanes = 2", consumer + "lanes = 3", "f:2: .* second consumer", nil},
+		"fixed lanes":          {consumer + "lanes = 2", consumer + "lanes = 3", "f:2: .* second consumer .* after = 7", func(s *state) { s.consumers[0].Done = 7 }},
 		"fewer attempts":       {consumer + "attempts = 0", consumer + "attempts = 3", "LOSS c attempts unlimited to 3", nil},
 		"more attempts":        {consumer + "attempts = 3", consumer + "attempts = 0", "change c", asDefiner},
 		"selection as definer": {consumer, consumer + "topic = 'a'", "f:2: .* admin", asDefiner},

@@ -71,12 +71,14 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		getShop, runShop, _ := strings.Cut(strings.TrimSpace(codeBlocks(embedding, "sh")[0]), "\n")
 		m := newModule(t)
 		m.run(getShop)
+		guideCode := codeBlocks(embedding, "go")
+		require.Contains(t, readFile(t, repository, "docs/examples/embedded/main.go"), guideCode[len(guideCode)-1], "how a replica retires")
 		require.Contains(t, m.compile("github.com/oncelog/oncelog/docs/examples/embedded", "i=1; "+runShop+" -help"), "-gossip")
 	})
 
 	t.Run("an embedded cluster", func(t *testing.T) {
 		m := newModule(t)
-		m.write("poll_test.go", embeddingImports+strings.Join(codeBlocks(embedding, "go"), "\n")+`
+		m.write("poll_test.go", embeddingImports+strings.Join(codeBlocks(embedding, "go"), "\n")+workerTest+`
 			func Example() {
 				ctx := context.Background()
 				config := node.Config{DataDir: "data", RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", DisableHTTP: true}
@@ -88,7 +90,7 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 				// <nil>
 			}`)
 		m.run("go get github.com/oncelog/oncelog/cluster/clustertest")
-		require.Equal(t, 2, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
+		require.Equal(t, 3, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 	})
 }
 
@@ -104,6 +106,21 @@ const embeddingImports = `package poll
 		"github.com/oncelog/oncelog/httpapi/client"
 		"github.com/oncelog/oncelog/node"
 	)
+`
+
+// workerTest fails if a replica of docs/embedding.md ends with its worker, or if the worker doesn't start again.
+const workerTest = `
+	func TestAReplicaOutlivesItsConsumer(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			events := clustertest.Start(t, clustertest.WithService(serve)).Client()
+			for range 2 {
+				time.Sleep(20 * time.Second)
+				if err := events.RemoveConsumer(t.Context(), "thanks"); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
 `
 
 // module is a user's module, which gets oncelog from this repository and its dependencies from Go's cache.

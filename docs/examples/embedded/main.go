@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"log/slog"
 	"net"
@@ -30,13 +31,14 @@ func main() {
 
 // run runs one replica until it gets a signal.
 func run(s shop) error {
-	config := node.Config{BootstrapExpect: 3, Logger: s.log}
+	config := node.Config{Logger: s.log}
 	flag.StringVar(&config.Name, "name", "n1", "name of this replica")
 	flag.StringVar(&config.DataDir, "dir", "shop/n1", "directory for its data")
 	flag.StringVar(&config.RaftAddr, "raft", "127.0.0.1:7101", "its Raft address")
 	flag.StringVar(&config.GossipAddr, "gossip", "127.0.0.1:7201", "its gossip address")
 	flag.StringVar(&config.HTTPAddr, "api", "", "address for oncelog's own API and web page; none by default")
 	flag.StringVar(&config.Security.SecretFile, "secret-file", "", "the cluster's secret, for replicas on several machines")
+	flag.IntVar(&config.BootstrapExpect, "bootstrap-expect", 3, "replicas that form a new cluster; 0 to join an existing one")
 	join := flag.String("join", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203", "all gossip addresses")
 	addr := flag.String("http", "127.0.0.1:8101", "the shop's own address")
 	flag.Parse()
@@ -50,5 +52,22 @@ func run(s shop) error {
 	if err != nil {
 		return err
 	}
-	return node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error { return s.serve(ctx, n, l) })
+	return node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error {
+		return serveOrRetire(ctx, n, config.Name, func(ctx context.Context) error { return s.serve(ctx, n, l) })
+	})
+}
+
+// serveOrRetire calls service. After a SIGUSR1, it lets service finish its work, and removes the replica from its cluster.
+func serveOrRetire(ctx context.Context, n *node.Node, name string, service func(context.Context) error) error {
+	working, stop := signal.NotifyContext(ctx, syscall.SIGUSR1)
+	defer stop()
+	err := service(working)
+	if isRetiring := working.Err() != nil && ctx.Err() == nil; !isRetiring {
+		return err
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		return err
+	}
+	_, err = n.Leave(ctx, name, false)
+	return err
 }

@@ -15,8 +15,12 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
-// timeout limits each of the shop's requests.
-const timeout = 5 * time.Second
+const (
+	// timeout limits each of the shop's requests.
+	timeout = 5 * time.Second
+	// workerPause is how long the worker waits after an error.
+	workerPause = 5 * time.Second
+)
 
 // shop has what the replicas need from the outside, so that a test can replace it.
 type shop struct {
@@ -52,16 +56,7 @@ func (s shop) serve(ctx context.Context, n *node.Node, l net.Listener) error {
 // confirmOrders is this replica's worker. When ctx ends, it finishes the orders in progress.
 func (s shop) confirmOrders(ctx context.Context, events *client.Client) error {
 	settings := oncelog.ConsumerSettings{Topics: []string{"order"}, Lease: 10 * time.Second, MaxAttempts: 10}
-	team, err := events.Consumer(ctx, "mail", settings)
-	// Without a majority, the call times out after a minute. The other replicas may take longer to start.
-	for client.Retryable(err) && ctx.Err() == nil {
-		s.log.WarnContext(ctx, "waiting for the other replicas", "error", err)
-		team, err = events.Consumer(ctx, "mail", settings)
-	}
-	if err != nil {
-		return err
-	}
-	return team.Run(ctx, func(ctx context.Context, order client.Delivery) error {
+	confirm := func(ctx context.Context, order client.Delivery) error {
 		if err := s.mail(ctx, order.Event); err != nil {
 			return err
 		}
@@ -70,5 +65,21 @@ func (s shop) confirmOrders(ctx context.Context, events *client.Client) error {
 		confirmed.Topic, confirmed.Payload = "confirmed", []byte("{}")
 		_, err := events.Publish(ctx, confirmed)
 		return err
-	})
+	}
+	// An error must not end the replica. It usually hits all workers, and fixing it takes a running cluster.
+	for {
+		team, err := events.Consumer(ctx, "mail", settings)
+		if err == nil {
+			err = team.Run(ctx, confirm)
+		}
+		if ctx.Err() != nil {
+			return err
+		}
+		s.log.ErrorContext(ctx, "the worker will start again", "error", err)
+		select {
+		case <-time.After(workerPause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }

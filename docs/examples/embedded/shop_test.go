@@ -114,3 +114,19 @@ func TestAReplicaWaitsMinutesForItsMajority(t *testing.T) {
 		require.EqualValues(t, 1, s.mails.Load())
 	})
 }
+
+func TestAStoppingWorkerReturnsItsLostAcknowledgment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.WithNodes(1))
+		events := c.Client()
+		_, err := events.Publish(t.Context(), oncelog.Event{Topic: "order", EventID: "A1", Source: "shop", Timestamp: time.Now(), Payload: []byte("{}")})
+		require.NoError(t, err)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		mail := func(context.Context, oncelog.Event) error {
+			defer stop()
+			return c.Nodes()[0].Crash()
+		}
+		require.ErrorContains(t, shop{mail, slog.New(slog.DiscardHandler)}.confirmOrders(ctx, events), "wasn't acknowledged")
+	})
+}

@@ -109,6 +109,7 @@ func (v *viewing) read(ctx context.Context, view *client.View[viewed]) error {
 	acked := slices.Clip(v.acked)
 	v.mu.Unlock()
 	gone := v.secrets.gone.Load()
+	ctx = client.OnWarning(ctx, func(oncelog.Warning) {}) // Some of the topics stay empty in a seed.
 	return view.Read(ctx, func(state *viewed) {
 		for _, id := range acked {
 			if _, isShown := slices.BinarySearch(state.ids, id); !isShown {

@@ -24,25 +24,31 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	}
 	// A key selects a field in the same way as a group does.
 	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
-	for _, w := range s.reviewSelected(ctx, c, groups) {
-		if w.Parameter == "by" {
-			detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because "
-			if !selectsWholeTopics(c) {
-				detail += "among the events that it selects, "
-			}
-			return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail + w.Detail}}
-		}
+	w, isMissing := aboutGroups(s.review(ctx, groups))
+	detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because "
+	// A search for the selected events can take long, so it only checks a suspicion.
+	if isMissing && (c.Source != "" || len(c.Where) > 0) {
+		w, isMissing = aboutGroups(s.reviewSelected(ctx, c, groups))
+		detail += "among the events that it selects, "
 	}
-	return nil
+	if !isMissing {
+		return nil
+	}
+	return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail + w.Detail}}
 }
 
-func selectsWholeTopics(c *oncelog.Consumer) bool { return c.Source == "" && len(c.Where) == 0 }
+// aboutGroups returns the first warning about an aggregation's groups.
+func aboutGroups(warnings []oncelog.Warning) (_ oncelog.Warning, ok bool) {
+	for _, w := range warnings {
+		if w.Parameter == "by" {
+			return w, true
+		}
+	}
+	return oncelog.Warning{}, false
+}
 
 // reviewSelected is like review, but only looks at the events that a consumer selects.
 func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a oncelog.Aggregation) []oncelog.Warning {
-	if selectsWholeTopics(c) {
-		return s.review(ctx, a)
-	}
 	ctx, cancel := context.WithTimeout(ctx, selectionTime)
 	defer cancel()
 	var newest uint64

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -56,62 +57,95 @@ func asOutdated(t *target, r request, answer error) error {
 	if !ok {
 		return answer
 	}
-	// All earlier versions use these words. They have no code of their own.
+	if feature := namedFeature(r, p); feature != "" {
+		return &outdatedError{t, feature, answer}
+	}
+	// This client only sends what a node of its own version knows, so the caller can't be at fault.
+	if part := unknownPart(r, p); part != "" {
+		return &outdatedError{t, "handle " + part, answer}
+	}
+	if p.Code == wire.CodeNotFound {
+		return asUnknownPath(t, r, p, answer)
+	}
+	return answer
+}
+
+// unknownPart names a parameter or a field of the request that the node doesn't know. It returns "" if
+// there is none.
+func unknownPart(r request, p *wire.Problem) string {
+	for _, f := range p.Errors {
+		if strings.HasPrefix(f.Detail, unknownField) {
+			return "the field " + f.Pointer
+		}
+	}
+	_, query, _ := strings.Cut(r.path, "?")
+	sent, _ := url.ParseQuery(query) // the client has encoded it
+	for name := range sent {
+		if p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, fmt.Sprintf(unknownParameter, name)) {
+			return "the parameter " + name
+		}
+	}
+	return ""
+}
+
+// namedFeature returns the feature that a node up to version 0.12.0 lacks according to its response, or "".
+//
+// This table is frozen. It matches the words of released versions, which have no code for these errors.
+// [unknownPart] covers each later parameter and field.
+func namedFeature(r request, p *wire.Problem) string {
 	noFilters := p.Status == http.StatusBadRequest &&
 		(p.Detail == `unknown parameter "where"` || p.Detail == `unknown parameter "search"`)
 	noTotals := p.Code == wire.CodeNotFound && strings.HasPrefix(r.path, aggregatePath)
 	switch {
 	case noFilters || noTotals:
-		return &outdatedError{t, "filter or aggregate events", answer}
+		return "filter or aggregate events"
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "`+wire.ListsParameter+`"`:
-		return &outdatedError{t, "look into lists", answer}
+		return "look into lists"
 	case p.Status == http.StatusBadRequest && unknownPercentile.MatchString(p.Detail):
-		return &outdatedError{t, "compute percentiles", answer}
+		return "compute percentiles"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "empty`):
-		return &outdatedError{t, "add empty windows", answer}
+		return "add empty windows"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "held"`):
-		return &outdatedError{t, "show what is held", answer}
+		return "show what is held"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "usage"`):
-		return &outdatedError{t, "show a period's usage", answer}
+		return "show a period's usage"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "grouped"`):
-		return &outdatedError{t, "add up a meter's groups", answer}
+		return "add up a meter's groups"
 	case p.Status == http.StatusBadRequest && unknownRegrouping.MatchString(p.Detail):
-		return &outdatedError{t, "regroup a meter's rows with by or distinct", answer}
+		return "regroup a meter's rows with by or distinct"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "also"`),
 		hasFault(p, "/also", unknownField):
-		return &outdatedError{t, "keep several functions in a meter", answer}
+		return "keep several functions in a meter"
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
-		return &outdatedError{t, "use this window", answer}
+		return "use this window"
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "partial"`):
-		return &outdatedError{t, "show a partial history", answer}
+		return "show a partial history"
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "reason"`:
-		return &outdatedError{t, "keep a reason for forgetting rows", answer}
+		return "keep a reason for forgetting rows"
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "new_rules"`:
-		return &outdatedError{t, "give thresholds the new rules", answer}
+		return "give thresholds the new rules"
 	case p.Status == http.StatusMethodNotAllowed && r.method == http.MethodPatch && p.Code == "method_not_allowed":
-		return &outdatedError{t, "change or protect a meter", answer}
+		return "change or protect a meter"
 	case hasFault(p, "/aliases", unknownField):
-		return &outdatedError{t, "give a meter aliases", answer}
+		return "give a meter aliases"
 	case hasFault(p, "/keep", unknownField), lacksMeterPath(keepPath, r, p):
-		return &outdatedError{t, "let a meter's rows expire", answer}
+		return "let a meter's rows expire"
 	case hasFault(p, "/window", "must be hour, day, week, month or year"):
-		return &outdatedError{t, "give a meter this window", answer}
+		return "give a meter this window"
 	case hasFault(p, "/refused", unknownField):
-		return &outdatedError{t, "purge refused events", answer}
+		return "purge refused events"
 	case hasFault(p, "/grants", unknownField):
-		return &outdatedError{t, "keep balances", answer}
+		return "keep balances"
 	case hasFault(p, "/after", unknownField):
-		return &outdatedError{t, "build a balance from stored events", answer}
+		return "build a balance from stored events"
 	case hasFault(p, "/where", unknownField):
-		return &outdatedError{t, "give a consumer conditions", answer}
+		return "give a consumer conditions"
 	case hasFault(p, "/keep_keys_seconds", unknownField):
-		return &outdatedError{t, "let keys expire", answer}
+		return "let keys expire"
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
-		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
-	case p.Code == wire.CodeNotFound:
-		return asUnknownPath(t, r, p, answer)
+		return "use retention rules that name a prefix or keep events forever"
 	}
-	return answer
+	return ""
 }
 
 // asUnknownPath is asOutdated for a response that says "not found".
@@ -138,8 +172,11 @@ func asUnknownPath(t *target, r request, p *wire.Problem, answer error) error {
 	return answer
 }
 
-// unknownField is how all versions describe a field that they don't know.
-const unknownField = "is not a field of this request"
+// All versions describe a field or a parameter that they don't know in these words.
+const (
+	unknownField     = "is not a field of this request"
+	unknownParameter = "unknown parameter %q"
+)
 
 // hasFault reports whether a problem blames a field, with a detail that begins with these words.
 func hasFault(p *wire.Problem, pointer, words string) bool {

@@ -1,0 +1,60 @@
+package client_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// The table of features has neither top nor expired, so they stand for the additions of a later version.
+func TestANodeThatLacksAParameterOrAFieldIsOutdated(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		aggregate := func(c *client.Client) error {
+			_, err := c.Aggregate(t.Context(), oncelog.Aggregation{Top: 3}, oncelog.Linearizable)
+			return err
+		}
+		erase := func(c *client.Client) error {
+			_, err := c.Erase(t.Context(), oncelog.Erasure{Expired: true})
+			return err
+		}
+		badRequest := func(detail string) error {
+			return &wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail}
+		}
+		_, unknownField := new(wire.Decoder).Refund([]byte(`{"topic":"a","event_id":"1","expired":true}`))
+		badValue := &oncelog.ValidationError{Fields: []oncelog.FieldError{{Pointer: "/expired", Detail: "must be false"}}}
+		for _, tc := range []struct {
+			call      func(*client.Client) error
+			rejection error
+			// lacks is "" if the node isn't outdated.
+			lacks string
+		}{
+			{aggregate, badRequest(`unknown parameter "top"; did you mean "topic"?`), "the parameter top"},
+			{aggregate, badRequest(`unknown parameter "top_secret"`), ""}, // a proxy has added it
+			{aggregate, badRequest(`top must be at most 2`), ""},
+			{erase, unknownField, "the field /expired"},
+			{erase, badValue, ""},
+		} {
+			old := newNode(t, fails(tc.rejection)).URL
+			err := tc.call(newClient(t, []string{old}))
+			require.ErrorAs(t, err, new(*wire.Problem))
+			withNewer := tc.call(newClient(t, []string{old, newNode(t, says(someTotals)).URL}))
+			if tc.lacks == "" {
+				require.NotErrorIs(t, err, errors.ErrUnsupported)
+				require.Error(t, withNewer)
+				continue
+			}
+			require.ErrorIs(t, err, errors.ErrUnsupported)
+			require.EqualError(t, err, fmt.Sprintf("the node at %s can't handle %s: upgrade it", old, tc.lacks))
+			require.NoError(t, withNewer)
+		}
+	})
+}

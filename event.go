@@ -223,6 +223,16 @@ func (r Receipt) Err() error {
 	return &ConflictError{Key: r.Key, ID: r.ID}
 }
 
+// Receipt returns the receipt of the refused event. It's the inverse of [Receipt.Err]. A receipt has no
+// field for [OverLimitError.Hold].
+func (e *OverLimitError) Receipt() Receipt {
+	return Receipt{
+		Key: e.Key, Status: Refused, Meter: e.Meter, Totals: e.Totals, Left: e.Left, Resets: e.Resets, MeterRemoved: e.MeterRemoved,
+		Balances: e.Balances, WindowExpired: e.WindowExpired, WindowEnds: e.WindowEnds, RetryAt: e.RetryAt,
+		RefusedEarlier: e.RefusedEarlier,
+	}
+}
+
 // These limits apply to requests, and bound the memory that a request needs. Sizes are in bytes
 // after decompression.
 const (

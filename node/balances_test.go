@@ -87,7 +87,7 @@ func (c caller) spendBalance() {
 	const held = prepaid + `,"holder":"a"`
 	c.want("POST /holds", acmeUses("r1", 30, held), 200, `"totals":{"wallet":"0"},"left":{"wallet":"3"},"fields":["customer","tokens"]}`)
 	c.want("POST /holds", acmeUses("r1", 33, held), 200, `"left":{"wallet":"0"}`)
-	c.want("POST /holds", acmeUses("r2", 1, held), 402, `"left":{"wallet":"0"},"balances":{"wallet":"33"},"hold":true`)
+	c.want("POST /holds", acmeUses("r2", 1, held), 402, `"left":{"wallet":"0"},"balances":{"wallet":"33"}`, `"hold":true`)
 	c.want("POST /publish", acmeUses("r1", 25, ""), 200)
 	c.want("POST /holds", acmeUses("r2", 1, held), 200, `"totals":{"wallet":"25"},"left":{"wallet":"7"}`)
 	c.want("POST /publish/batch", batchJSON(acmeUses("r3", 8, prepaid), acmeUses("r4", 12, `,"limits":{"wallet":5}`)), 200,

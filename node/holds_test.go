@@ -70,8 +70,8 @@ func (c caller) holdAndSettle() {
 
 	// The month ends at midnight in Berlin.
 	const full = `"meter":"tokens","totals":{"tokens":"0"},"left":{"tokens":"20"},"resets":"2026-03-31T22:00:00Z"`
-	const times = `,"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"retry_at":"2026-03-31T22:00:00Z"}`
-	c.want("POST /holds", holdJSON("r2", 30, "a"), 402, `"code":"over_limit"`, full+`,"hold":true`+times)
+	const times = `,"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"retry_at":"2026-03-31T22:00:00Z"`
+	c.want("POST /holds", holdJSON("r2", 30, "a"), 402, `"code":"over_limit"`, `"hold":true`, full+times)
 	c.want("POST /publish", usageJSON("refused", `{"customer":"acme","tokens":30}`, `,"limits":{"tokens":100}`), 402, full+times)
 	c.want("POST /holds", holdJSON("refused", 0, "a"), 402, full+times, "new event_id")
 	c.want("GET /meters/tokens", "", 200, `"refused":1,`)

@@ -114,11 +114,8 @@ func (c *Client) publishOne(
 	r := request{method: http.MethodPost, path: "/publish", body: text, events: 1}
 	r.isOutcome = func(p *wire.Problem) bool {
 		if over := p.OverLimit; over != nil {
-			receipt = oncelog.Receipt{
-				Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals, Left: over.Left, Resets: over.Resets,
-				MeterRemoved: over.MeterRemoved, Balances: over.Balances, WindowExpired: over.WindowExpired,
-				WindowEnds: over.WindowEnds, RetryAt: over.RetryAt, RefusedEarlier: over.RefusedEarlier,
-			}
+			receipt = over.Receipt()
+			receipt.Key = key
 		}
 		return p.OverLimit != nil
 	}

@@ -99,34 +99,11 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.EventID, err = d.stringValue()
 		case "id":
 			r.ID, err = s.uint()
-		case "meter":
-			r.Meter, err = d.stringValue()
-		case "meter_removed":
-			r.MeterRemoved = s.peek() == 't'
-			err = s.skip()
-		case "window_expired":
-			r.WindowExpired = s.peek() == 't'
-			err = s.skip()
-		case "refused_earlier":
-			r.RefusedEarlier = s.peek() == 't'
-			err = s.skip()
-		case "totals":
-			r.Totals, err = d.meterTotals()
-		case "left":
-			r.Left, err = d.meterTotals()
-		case "balances":
-			r.Balances, err = d.meterTotals()
-		case "resets":
-			r.Resets, err = d.timeValue()
-		case "window_ends":
-			r.WindowEnds, err = d.meterTimes()
-		case "retry_at":
-			r.RetryAt, err = d.timeOrNull()
 		case "conflict":
 			r.Conflict = s.peek() == 't'
 			err = s.skip()
 		default:
-			err = s.skip()
+			err = d.limitMember(r, name)
 		}
 		return err
 	})
@@ -137,6 +114,39 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		return fmt.Errorf("%w: a receipt without a status or an id", ErrAnswer)
 	}
 	return nil
+}
+
+// limitMember decodes a member that [appendLimitMembers] appends, and skips any other.
+func (d *Decoder) limitMember(r *oncelog.Receipt, name []byte) (err error) {
+	s := &d.scan
+	switch string(name) {
+	case "meter":
+		r.Meter, err = d.stringValue()
+	case "meter_removed":
+		r.MeterRemoved = s.peek() == 't'
+		err = s.skip()
+	case "window_expired":
+		r.WindowExpired = s.peek() == 't'
+		err = s.skip()
+	case "refused_earlier":
+		r.RefusedEarlier = s.peek() == 't'
+		err = s.skip()
+	case "totals":
+		r.Totals, err = d.meterTotals()
+	case "left":
+		r.Left, err = d.meterTotals()
+	case "balances":
+		r.Balances, err = d.meterTotals()
+	case "resets":
+		r.Resets, err = d.windowEnd()
+	case "window_ends":
+		r.WindowEnds, err = d.meterTimes()
+	case "retry_at":
+		r.RetryAt, err = d.windowEnd()
+	default:
+		err = s.skip()
+	}
+	return err
 }
 
 func (d *Decoder) status() (oncelog.Status, error) {
@@ -188,11 +198,20 @@ func (d *Decoder) timeValue() (time.Time, error) {
 	return t, nil
 }
 
-func (d *Decoder) timeOrNull() (time.Time, error) {
+// windowEnd reads a time or null. Unlike a timestamp, a window can end after [oncelog.MaxYear].
+func (d *Decoder) windowEnd() (time.Time, error) {
 	if d.scan.peek() == 'n' {
 		return time.Time{}, d.scan.skip()
 	}
-	return d.timeValue()
+	text, err := d.stringValue()
+	if err != nil {
+		return time.Time{}, err
+	}
+	t, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%w: the time %q", ErrAnswer, clip([]byte(text)))
+	}
+	return t.UTC(), nil
 }
 
 // meterTimes keeps the times as text, because most callers never ask for them.

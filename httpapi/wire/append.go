@@ -88,6 +88,12 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 		dst = append(dst, `,"conflict":`...)
 		dst = strconv.AppendBool(dst, r.Conflict)
 	}
+	return append(appendLimitMembers(dst, r), '}')
+}
+
+// appendLimitMembers appends the members of a receipt that concern limits, each after a comma. The problem
+// for a refusal has them too.
+func appendLimitMembers(dst []byte, r *oncelog.Receipt) []byte {
 	if r.Meter != "" {
 		dst = appendString(append(dst, `,"meter":`...), r.Meter)
 	}
@@ -111,7 +117,7 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.RefusedEarlier {
 		dst = append(dst, `,"refused_earlier":true`...)
 	}
-	return append(dst, '}')
+	return dst
 }
 
 // appendWindowEnds appends the member "window_ends", unless it's empty.

@@ -265,19 +265,11 @@ type problemMembers struct {
 	Horizon   time.Time            `json:"key_horizon,omitzero"`
 	Topic     string               `json:"topic,omitzero"`
 	EventID   string               `json:"event_id,omitzero"`
-	Earlier   bool                 `json:"refused_earlier,omitzero"`
-	Meter     string               `json:"meter,omitzero"`
-	Removed   bool                 `json:"meter_removed,omitzero"`
-	Expired   bool                 `json:"window_expired,omitzero"`
-	Totals    jsontext.Value       `json:"totals,omitzero"`
-	Left      jsontext.Value       `json:"left,omitzero"`
-	Balances  jsontext.Value       `json:"balances,omitzero"`
-	Resets    time.Time            `json:"resets,omitzero"`
 	Hold      bool                 `json:"hold,omitzero"`
-	Ends      jsontext.Value       `json:"window_ends,omitzero"`
-	RetryAt   jsontext.Value       `json:"retry_at,omitzero"`
 	ID        uint64               `json:"id,omitzero"`
 	ExpiresIn time.Duration        `json:"expires_in,omitzero"`
+	// Rest is an object with all other members. A refusal has those of its receipt here.
+	Rest jsontext.Value `json:",embed"`
 }
 
 type faultDocument struct {
@@ -321,27 +313,11 @@ func (p *Problem) members() problemMembers {
 func (m *problemMembers) setRefusal(over *oncelog.OverLimitError) {
 	m.Topic = over.Topic
 	m.EventID = over.EventID
-	m.Meter = over.Meter
-	m.Resets = over.Resets
 	m.Hold = over.Hold
-	m.Removed = over.MeterRemoved
-	m.Expired = over.WindowExpired
-	m.Earlier = over.RefusedEarlier
-	if !over.Totals.IsZero() {
-		m.Totals = appendMeterTotals(nil, over.Totals)
-	}
-	if !over.Left.IsZero() {
-		m.Left = appendMeterTotals(nil, over.Left)
-	}
-	if !over.Balances.IsZero() {
-		m.Balances = appendMeterTotals(nil, over.Balances)
-	}
-	if !over.WindowEnds.IsZero() {
-		m.Ends = appendMeterTotals(nil, oncelog.MeterTotals(over.WindowEnds))
-	}
-	if knowsRetryAt(over.Resets, over.RetryAt, over.WindowEnds) {
-		m.RetryAt = appendTimeOrNull(nil, over.RetryAt)
-	}
+	receipt := over.Receipt()
+	// A refusal has at least one member, either resets or retry_at. The first comma becomes the opening brace.
+	m.Rest = append(appendLimitMembers(nil, &receipt), '}')
+	m.Rest[0] = '{'
 }
 
 // AppendProblem appends the problem document.
@@ -402,28 +378,14 @@ func DecodeProblem(text []byte) (*Problem, error) {
 
 // refusal is the inverse of setRefusal.
 func (m *problemMembers) refusal(key oncelog.Key) (_ *oncelog.OverLimitError, err error) {
-	over := &oncelog.OverLimitError{
-		Key: key, Meter: m.Meter, Resets: m.Resets, Hold: m.Hold, MeterRemoved: m.Removed, WindowExpired: m.Expired,
-		RefusedEarlier: m.Earlier,
+	receipt := oncelog.Receipt{Key: key, Status: oncelog.Refused}
+	if len(m.Rest) > 0 {
+		var d Decoder
+		err = d.read(m.Rest, func() error {
+			return d.object(func(name []byte) error { return d.limitMember(&receipt, name) })
+		})
 	}
-	if m.RetryAt != nil {
-		over.RetryAt, err = decode[time.Time](m.RetryAt)
-	}
-	return over, errors.Join(err,
-		decodeMeterTotals(m.Totals, &over.Totals),
-		decodeMeterTotals(m.Left, &over.Left),
-		decodeMeterTotals(m.Balances, &over.Balances),
-		decodeMeterTotals(m.Ends, (*oncelog.MeterTotals)(&over.WindowEnds)))
-}
-
-// decodeMeterTotals decodes the value of a member, which is nil if the member is missing.
-func decodeMeterTotals(value []byte, totals *oncelog.MeterTotals) error {
-	if value == nil {
-		return nil
-	}
-	var d Decoder
-	return d.read(value, func() (err error) {
-		*totals, err = d.meterTotals()
-		return err
-	})
+	over, _ := errors.AsType[*oncelog.OverLimitError](receipt.Err())
+	over.Hold = m.Hold
+	return over, err
 }

@@ -1,6 +1,7 @@
 package metering
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -121,11 +122,10 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	case reason == meter.TooManyHolds:
 		err = oncelog.ErrTooManyHolds
 	default: // the hold doesn't fit, or a publication with its key was refused
-		err = &oncelog.OverLimitError{
-			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
-			MeterRemoved: r.MeterRemoved, Balances: r.Balances, WindowEnds: r.WindowEnds, RetryAt: r.RetryAt,
-			RefusedEarlier: r.RefusedEarlier,
-		}
+		r.Status = oncelog.Refused
+		over, _ := errors.AsType[*oncelog.OverLimitError](r.Err())
+		over.Hold = reason == meter.NoRoom
+		err = over
 	}
 	return oncelog.HoldReceipt{}, err
 }

@@ -205,6 +205,9 @@ type Receipt struct {
 	// RefusedEarlier means that Meter has room for the event now, but an earlier attempt with its key was refused, which is
 	// final. Nodes up to version 0.11.0 never set it.
 	RefusedEarlier bool
+	// Erased means that the event is a duplicate of an erased event. Conflict is then false for any payload, so nothing shows
+	// whether the stored event was yours. Erased may be missing while a node runs version 0.12.0 or earlier.
+	Erased bool
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for

@@ -123,10 +123,15 @@ type AlreadyStoredError struct {
 	Key
 	// ID is the position of the stored event.
 	ID uint64
+	// Erased means that the stored event was erased; see [Receipt.Erased].
+	Erased bool
 }
 
 // Error names the position of the stored event.
 func (e *AlreadyStoredError) Error() string {
+	if e.Erased {
+		return fmt.Sprintf("%v at position %d, and was erased, so its work is done; don't repeat it", ErrAlreadyStored, e.ID)
+	}
 	return fmt.Sprintf("%v at position %d, so its work is done; don't repeat it", ErrAlreadyStored, e.ID)
 }
 

@@ -53,6 +53,8 @@ type RefundReceipt struct {
 	// StillCharged names the balances that keep the charge, because they lack the topic [Refund.To]. It leaves out those
 	// that the caller may not read, and is nil if the original is gone, or if the node runs version 0.11.0.
 	StillCharged []string
+	// Erased means that the status is [Duplicate], and that the earlier refund was erased. It says nothing about the original.
+	Erased bool
 }
 
 // A [Refund] fails with one of these errors if its original isn't a charge.

@@ -37,16 +37,16 @@ func TestTheGoAPIChecksSchemas(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrNotApplied)
 	require.NotErrorIs(t, err, oncelog.ErrInvalid, "a node without time calls no event invalid")
 
-	requireDuplicate := func() {
+	requireDuplicate := func(isErased bool) {
 		t.Helper()
 		receipt, err := n.Publish(ctx, old)
 		require.NoError(t, err)
-		require.Equal(t, oncelog.Receipt{Key: old.Key(), Status: oncelog.Duplicate, ID: 1}, receipt)
+		require.Equal(t, oncelog.Receipt{Key: old.Key(), Status: oncelog.Duplicate, ID: 1, Erased: isErased}, receipt)
 	}
-	requireDuplicate()
+	requireDuplicate(false)
 	_, err = n.Erase(ctx, oncelog.Erasure{IDs: []uint64{1}}, "")
 	require.NoError(t, err)
-	requireDuplicate()
+	requireDuplicate(true)
 
 	_, err = n.RemoveSchema(ctx, old.Topic)
 	require.NoError(t, err)

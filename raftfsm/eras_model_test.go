@@ -33,6 +33,8 @@ type keyModel struct {
 	// decided never forgets. It has the attempts that got a new outcome.
 	decided map[attempt]bool
 	seen    map[string]int
+	// erased has the positions of the erased events, unless retention had already removed them.
+	erased map[uint64]bool
 }
 
 type attempt struct {
@@ -48,6 +50,8 @@ type keyTopic struct {
 	hasRule          bool
 	horizon          *int64
 	removed, expired uint64
+	// erased is the model's map.
+	erased map[uint64]bool
 }
 
 type keyEra struct {
@@ -83,6 +87,7 @@ func (k *keyTopic) find(a attempt) (store.Outcome, bool) {
 	for i := 0; k != nil && i < len(k.eras); i++ {
 		if o, found := k.eras[i].keys[a.EventID]; found {
 			o.Duplicate = !o.IsRefused()
+			o.Erased = k.erased[o.ID]
 			return o.Outcome, true
 		}
 	}
@@ -100,7 +105,7 @@ func (m *keyModel) publish(a attempt, isOverLimit bool) store.Outcome {
 	k := m.topics[a.Topic]
 	if k == nil {
 		id := uint32(len(m.topics))
-		k = &keyTopic{name: a.Topic, id: id, hasRule: m.ruleOf(m.entryRules, a.Topic).KeepKeys > 0}
+		k = &keyTopic{name: a.Topic, id: id, hasRule: m.ruleOf(m.entryRules, a.Topic).KeepKeys > 0, erased: m.erased}
 		k.eras = []*keyEra{{number: id, keys: map[string]modelOutcome{}}}
 		m.topics[a.Topic] = k
 	}

@@ -75,7 +75,7 @@ func newKeyScenario(t *rapid.T, seen map[string]int) *keyScenario {
 		t: t, h: history{index: firstIndex - 1}, leader: newReplica(t), follower: newReplica(t), erased: map[uint64]bool{},
 		model: keyModel{
 			t: t, topics: map[string]*keyTopic{}, rules: map[string]oncelog.RetentionRule{}, held: map[oncelog.Key]bool{},
-			nextEra: era.FirstNumber, decided: map[attempt]bool{}, seen: seen,
+			nextEra: era.FirstNumber, decided: map[attempt]bool{}, seen: seen, erased: map[uint64]bool{},
 		},
 	}
 	s.scenario = scenario{hashes: knownHashes{}, logs: []*raft.Log{s.h.members(nodeA)}, results: []any{nil}}
@@ -323,6 +323,7 @@ func (s *keyScenario) erase() {
 	if events[0].Topic == store.RemovedTopic {
 		count = 0
 	}
+	s.model.erased[id] = count > 0
 	s.operate(NewErasure(ErasurePlan{Events: events, Expired: true}), BatchResult{Outcomes: stored(count)})
 }
 

@@ -215,7 +215,8 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 	switch {
 	case known && !o.IsRefused():
 		o.Duplicate = true
-		o.Conflict = !m.erased[o.ID] && string(m.events[o.ID-1].event().Payload) != string(u.event().Payload)
+		o.Erased = m.erased[o.ID]
+		o.Conflict = !o.Erased && string(m.events[o.ID-1].event().Payload) != string(u.event().Payload)
 	case !known:
 		settles := m.holds[key] != nil
 		m.end(key, &m.counts.Settled)
@@ -421,7 +422,9 @@ func (s *meterScenario) publish() {
 	s.again = func() {
 		recalled := slices.Clone(outcomes)
 		for i, u := range events {
-			recalled[i].Totals, recalled[i].Conflict = s.model.totals(u), recalled[i].Conflict && !s.model.erased[recalled[i].ID]
+			o := &recalled[i]
+			o.Erased = o.Duplicate && s.model.erased[o.ID]
+			o.Totals, o.Conflict = s.model.totals(u), o.Conflict && !o.Erased
 		}
 		s.add(EncodePublish(b, records), BatchResult{Outcomes: recalled})
 	}

@@ -66,7 +66,8 @@ func (m *model) publish(b Batch, events []oncelog.Event) BatchResult {
 	if answer, again := s.answers[b.Number]; again {
 		answer = slices.Clone(answer)
 		for i := range answer {
-			answer[i].Conflict = answer[i].Conflict && !m.erased[answer[i].ID]
+			answer[i].Erased = answer[i].Duplicate && m.erased[answer[i].ID]
+			answer[i].Conflict = answer[i].Conflict && !answer[i].Erased
 		}
 		return BatchResult{Outcomes: answer}
 	}
@@ -142,7 +143,7 @@ func (m *model) store(e oncelog.Event) store.Outcome {
 	if conflict {
 		m.counters.Conflicts++
 	}
-	return store.Outcome{ID: id, Duplicate: true, Conflict: conflict}
+	return store.Outcome{ID: id, Duplicate: true, Conflict: conflict, Erased: m.erased[id]}
 }
 
 // configure drops the sessions of nodes that are no longer members.

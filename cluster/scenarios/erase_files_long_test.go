@@ -85,7 +85,7 @@ func TestAnErasedPasswordIsInNoFile(t *testing.T) {
 
 	receipt, err := log.Publish(ctx, signup)
 	require.NoError(t, err)
-	require.Equal(t, oncelog.Receipt{Key: signup.Key(), Status: oncelog.Duplicate, ID: 2}, receipt)
+	require.Equal(t, oncelog.Receipt{Key: signup.Key(), Status: oncelog.Duplicate, ID: 2, Erased: true}, receipt)
 	require.Positive(t, search("after a retry"))
 	pending, err := rig.PendingPurges(ctx, c)
 	require.NoError(t, err)

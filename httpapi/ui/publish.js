@@ -24,8 +24,9 @@ $('curl').addEventListener('click', (e) =>
 async function publish() {
   const begin = performance.now();
   try {
-    const { status, id, conflict } = await (await post('publish', eventText())).json();
+    const { status, id, conflict, erased } = await (await post('publish', eventText())).json();
     if (status === 'stored') return [status, `as event ${whole(id)}, in ${millis(performance.now() - begin)} ms`];
+    if (erased) return [status, `of event ${whole(id)}, which was erased`];
     return [status, `of event ${whole(id)}${conflict ? ', but the payload differs' : ', not stored again'}`];
   } catch (error) {
     if (error.status < 500 || error.outcome === 'not_applied') return ['refused', error.message];

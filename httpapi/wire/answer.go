@@ -102,6 +102,9 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		case "conflict":
 			r.Conflict = s.peek() == 't'
 			err = s.skip()
+		case "erased":
+			r.Erased = s.peek() == 't'
+			err = s.skip()
 		default:
 			err = d.limitMember(r, name)
 		}

@@ -88,6 +88,9 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 		dst = append(dst, `,"conflict":`...)
 		dst = strconv.AppendBool(dst, r.Conflict)
 	}
+	if r.Erased {
+		dst = append(dst, `,"erased":true`...)
+	}
 	return append(appendLimitMembers(dst, r), '}')
 }
 

@@ -267,6 +267,7 @@ type problemMembers struct {
 	EventID   string               `json:"event_id,omitzero"`
 	Hold      bool                 `json:"hold,omitzero"`
 	ID        uint64               `json:"id,omitzero"`
+	Erased    bool                 `json:"erased,omitzero"`
 	ExpiresIn time.Duration        `json:"expires_in,omitzero"`
 	// Rest is an object with all other members. A refusal has those of its receipt here.
 	Rest jsontext.Value `json:",embed"`
@@ -301,6 +302,7 @@ func (p *Problem) members() problemMembers {
 		m.Topic = p.Stored.Topic
 		m.EventID = p.Stored.EventID
 		m.ID = p.Stored.ID
+		m.Erased = p.Stored.Erased
 	}
 	if p.Held != nil {
 		m.Topic = p.Held.Topic
@@ -368,7 +370,7 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	case CodeOverLimit:
 		p.OverLimit, err = doc.refusal(key)
 	case CodeStored:
-		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}
+		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID, Erased: doc.Erased}
 	case CodeHeld:
 		p.Held = &oncelog.AlreadyHeldError{Key: key, ExpiresIn: doc.ExpiresIn}
 	default:

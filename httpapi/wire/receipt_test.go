@@ -79,7 +79,7 @@ func TestEveryFieldOfAReceiptReachesTheClient(t *testing.T) {
 		require.Equal(t, duplicate, throughReceipt(t, duplicate))
 
 		// These are the only fields that a refusal lacks.
-		r.Status, r.ID, r.Conflict = oncelog.Refused, 0, false
+		r.Status, r.ID, r.Conflict, r.Erased = oncelog.Refused, 0, false, false
 		require.Equal(t, r, throughReceipt(t, r))
 		var over *oncelog.OverLimitError
 		require.ErrorAs(t, throughProblem(t, r.Err()), &over)

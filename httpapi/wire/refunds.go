@@ -23,6 +23,7 @@ type refundReceiptDocument struct {
 	Amounts      map[string]string `json:"amounts,omitzero"`
 	Warnings     []oncelog.Warning `json:"warnings,omitempty"`
 	StillCharged []string          `json:"still_charged,omitempty"`
+	Erased       bool              `json:"erased,omitzero"`
 }
 
 // AppendRefund appends the body of the request to refund an event.
@@ -45,7 +46,7 @@ func (d *Decoder) Refund(text []byte) (r oncelog.Refund, err error) {
 
 // AppendRefundReceipt appends the response to the request to refund an event.
 func AppendRefundReceipt(dst []byte, r oncelog.RefundReceipt) ([]byte, error) {
-	doc := refundReceiptDocument{r.Status.String(), r.Topic, r.EventID, r.ID, r.Amounts, r.Warnings, r.StillCharged}
+	doc := refundReceiptDocument{r.Status.String(), r.Topic, r.EventID, r.ID, r.Amounts, r.Warnings, r.StillCharged, r.Erased}
 	text, err := json.Marshal(doc, forms, json.Deterministic(true))
 	return append(dst, text...), err
 }
@@ -61,6 +62,7 @@ func DecodeRefundReceipt(text []byte) (oncelog.RefundReceipt, error) {
 		if doc.Status == status.String() {
 			return oncelog.RefundReceipt{
 				Key: key, Status: status, ID: doc.ID, Amounts: doc.Amounts, Warnings: doc.Warnings, StillCharged: doc.StillCharged,
+				Erased: doc.Erased,
 			}, nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/oncelog/oncelog"
@@ -20,8 +21,8 @@ const (
 	replyNotMember = 2
 	// replyRejected is added to a rejection's number. See [raftfsm.RejectionNumber].
 	replyRejected = 2
-	// replyMetered is replyApplied with more for each event, see [meteredHeader]. It only occurs once
-	// there are meters, so every node knows it.
+	// replyMetered is replyApplied with more for each event, see [meteredHeader]. Nodes know it since
+	// version 0.3.0.
 	replyMetered = 255
 )
 
@@ -113,10 +114,18 @@ func unreadable(reply []byte) error {
 // come next.
 const meteredHeader = 1 + 4 + 2
 
-func isMetered(o store.Outcome) bool { return o.IsRefused() || o.Totals != "" }
+// erasedMark takes the place of the meter for a duplicate of an erased event, because the u64 has no bit left. No
+// meter has this number, so versions up to 0.12.0 see a plain duplicate.
+const erasedMark = math.MaxUint32
+
+func isMetered(o store.Outcome) bool { return o.IsRefused() || o.Totals != "" || o.Erased }
 
 func appendMetered(dst []byte, o *store.Outcome) []byte {
-	dst = binary.BigEndian.AppendUint32(append(dst, byte(o.Refusal.Reason)), o.Refusal.Meter)
+	number := o.Refusal.Meter
+	if o.Erased {
+		number = erasedMark
+	}
+	dst = binary.BigEndian.AppendUint32(append(dst, byte(o.Refusal.Reason)), number)
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(o.Totals))), o.Totals...)
 }
 
@@ -130,6 +139,10 @@ func decodeMetered(data []byte, o *store.Outcome) (rest []byte, ok bool) {
 		return nil, false
 	}
 	o.Refusal = store.Refusal{Reason: meter.Reason(data[0]), Meter: binary.BigEndian.Uint32(data[1:])}
+	if o.Refusal == (store.Refusal{Meter: erasedMark}) {
+		o.Erased = true
+		o.Refusal = store.Refusal{}
+	}
 	// The format has no field for the time that the other holder has left. A hold has no position, so
 	// the time takes the place of the id.
 	if o.Refusal.Reason == meter.OtherHolder {

@@ -50,6 +50,18 @@ func TestAReplyCarriesTheTimeThatAnotherHolderHasLeft(t *testing.T) {
 	require.Equal(t, outcomes, got)
 }
 
+// Earlier versions must find a plain duplicate, without a reason for a refusal.
+func TestAReplyMarksADuplicateOfAnErasedEvent(t *testing.T) {
+	t.Parallel()
+	outcomes := []store.Outcome{{ID: 3, Duplicate: true, Erased: true}, {ID: 4, Duplicate: true}}
+	reply, err := EncodeReply(outcomes, nil)
+	require.NoError(t, err)
+	require.Equal(t, []byte{replyMetered, 0, 0, 0, 0, 0, 0, 0, 3<<2 | 2, 0, 255, 255, 255, 255, 0, 0}, reply[:16])
+	got, err := DecodeReply(reply)
+	require.NoError(t, err)
+	require.Equal(t, outcomes, got)
+}
+
 func TestAnUnreadableReplyLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	for _, reply := range [][]byte{nil, {200}, {0, 1}, make([]byte, 8)} {

@@ -84,7 +84,7 @@ func (w *keyWorld) publish() {
 		}
 		topic := []string{"usage", "other"}[n%2]
 		events = append(events, event(topic, fmt.Sprint(n), fmt.Sprintf(`{"c":"c%d","n":1}`, n%50)))
-		want = append(want, Outcome{ID: w.positions[n], Duplicate: isKnown})
+		want = append(want, Outcome{ID: w.positions[n], Duplicate: isKnown, Erased: w.store.Erased().Has(w.positions[n])})
 	}
 	require.Equal(w.t, want, publish(w.t, w.store, events...).Outcomes)
 }

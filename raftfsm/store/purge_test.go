@@ -141,7 +141,7 @@ func TestReadersSkipErasedEvents(t *testing.T) {
 	require.NotEqual(t, before.Digest, erased.Digest)
 	other := *all[2]
 	other.Payload = []byte(`"another"`)
-	require.Equal(t, []Outcome{{ID: 3, Duplicate: true}, {ID: 3, Duplicate: true}}, publish(t, s, all[2], &other).Outcomes)
+	require.Equal(t, []Outcome{{ID: 3, Duplicate: true, Erased: true}, {ID: 3, Duplicate: true, Erased: true}}, publish(t, s, all[2], &other).Outcomes)
 	trim(t, s, "a", Keep{From: 21})
 	require.Equal(t, uint64(15+19), s.State().Retained, "an event that is erased and removed is missing once")
 }

@@ -44,6 +44,11 @@ class AlreadyStored(Error):
         """The position of the stored event."""
         return int(self.problem["id"])
 
+    @property
+    def erased(self) -> bool:
+        """Whether the stored event was erased."""
+        return bool(self.problem.get("erased"))
+
 
 class AlreadyHeld(Error):
     """The same request is being served elsewhere."""

@@ -48,6 +48,7 @@ class Receipt:
     balances: dict[str, Decimal] = field(default_factory=dict)
     window_ends: dict[str, datetime] = field(default_factory=dict)
     retry_at: datetime | None = None  # of a refused event: see OverLimit
+    erased: bool = False  # of a duplicate: the stored event was erased, so no payload is a conflict
 
 
 def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:
@@ -139,5 +140,5 @@ def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
         result["status"], event["event_id"], result.get("id"), result.get("conflict", False),
         result.get("errors", []), decimals(result.get("totals")), decimals(result.get("left")),
         decimals(result.get("balances")), moments(result.get("window_ends")),
-        moment(result["retry_at"]) if result.get("retry_at") else None,
+        moment(result["retry_at"]) if result.get("retry_at") else None, result.get("erased", False),
     )

@@ -21,6 +21,7 @@ class RefundReceipt:
     amounts: dict[str, Decimal]  # what each meter's sum loses; empty if the refund has been removed since
     warnings: list[dict[str, str]]  # one for each meter where the stored refund differs from the charge
     still_charged: list[str] = field(default_factory=list)  # balances that keep the charge, as they lack the topic
+    erased: bool = False  # of a duplicate: the earlier refund was erased
 
 
 def read_refund(response: httpx.Response) -> RefundReceipt:
@@ -28,4 +29,4 @@ def read_refund(response: httpx.Response) -> RefundReceipt:
     return RefundReceipt(
         status=body["status"], topic=body["topic"], event_id=body["event_id"], id=body.get("id"),
         amounts=decimals(body.get("amounts")), warnings=body.get("warnings", []),
-        still_charged=body.get("still_charged", []))
+        still_charged=body.get("still_charged", []), erased=body.get("erased", False))

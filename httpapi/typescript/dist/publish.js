@@ -86,6 +86,8 @@ function receiptOf(result, event) {
     if (!["stored", "duplicate", "refused", "invalid"].includes(status))
         throw new Error(detail ?? "not a receipt");
     const receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+    if (result.erased)
+        receipt.erased = true;
     if (result.window_ends)
         receipt.windowEnds = dates(result.window_ends);
     if (result.retry_at)

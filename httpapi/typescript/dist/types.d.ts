@@ -67,6 +67,8 @@ export interface RefundReceipt {
     }[];
     /** The balances that keep the charge, because they lack the refund's topic. It's missing if there are none. */
     stillCharged?: string[];
+    /** It's true for a duplicate of a refund that was erased, and missing otherwise. */
+    erased?: boolean;
 }
 /** A whole event, with the API's field names. */
 export interface NewEvent {
@@ -107,6 +109,8 @@ export interface Receipt {
     id?: number;
     /** Whether the key is stored with another payload. */
     conflict: boolean;
+    /** It's true for a duplicate of an erased event, which never has a conflict, and missing otherwise. */
+    erased?: boolean;
     errors: {
         pointer: string;
         detail: string;

@@ -33,6 +33,8 @@ export class AlreadyStored extends OncelogError {
   override readonly name = "AlreadyStored";
   /** The position of the stored event. */
   readonly id: number = this.problem.id;
+  /** Whether the stored event was erased. */
+  readonly erased: boolean = this.problem.erased === true;
 }
 
 /** The same request is being served elsewhere. */

@@ -93,6 +93,7 @@ function receiptOf(result: any, event: SentEvent): Receipt {
   const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
   if (!["stored", "duplicate", "refused", "invalid"].includes(status)) throw new Error(detail ?? "not a receipt");
   const receipt: Receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+  if (result.erased) receipt.erased = true;
   if (result.window_ends) receipt.windowEnds = dates(result.window_ends);
   if (result.retry_at) receipt.retryAt = new Date(result.retry_at);
   return receipt;

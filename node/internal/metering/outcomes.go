@@ -103,7 +103,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	var err error
 	switch reason := o.Refusal.Reason; {
 	case o.Duplicate:
-		err = &oncelog.AlreadyStoredError{Key: key, ID: o.ID}
+		err = &oncelog.AlreadyStoredError{Key: key, ID: o.ID, Erased: o.Erased}
 	case !o.IsRefused():
 		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left, WindowEnds: r.WindowEnds}, nil
 	case reason == meter.NotHoldable:

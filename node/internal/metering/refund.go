@@ -230,6 +230,8 @@ func (r *Refunding) isAboutOtherCharge(ctx context.Context, meters []*meter.Stat
 // may be someone else's, or may have raced with a change of a meter.
 func (r *Refunding) Describe(ctx context.Context, stored oncelog.Receipt) (oncelog.RefundReceipt, error) {
 	receipt := oncelog.RefundReceipt{Key: stored.Key, Status: stored.Status, ID: stored.ID}
+	// Only a receipt from the leader has Erased, and this node may not have applied that erasure yet.
+	receipt.Erased = stored.Erased || stored.Status == oncelog.Duplicate && r.Store.Erased().Has(stored.ID)
 	event, err := r.read(ctx, stored.Key)
 	if err != nil {
 		return receipt, err

@@ -91,6 +91,12 @@ func TestEraseCommand(t *testing.T) {
 	require.Regexp(t, `(?s)already erased.*erased 1 event\n`, good(t, "", "erase", "2", "1", "1", "--yes", target))
 	require.Equal(t, "erased 0 events\n", good(t, "", "erase", "--where=user.id=2", target))
 	good(t, "", "erase", "--expired", "--yes", target)
+
+	retry := []string{"publish", "--topic=note", "--event-id=n1", target, "{}"}
+	good(t, "", retry...)
+	good(t, "", "erase", "--topic=note", "--yes", target)
+	require.Contains(t, good(t, "", retry...), "duplicate, erased")
+	require.Contains(t, good(t, "", append(retry, "--output=json")...), `"conflict":false,"erased":true`)
 }
 
 func TestEraseSendsManyPositionsInSeveralRequests(t *testing.T) {

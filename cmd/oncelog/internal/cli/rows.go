@@ -63,6 +63,9 @@ func (r *Rows) AddReceipt(receipt *oncelog.Receipt) error {
 	if receipt.Conflict {
 		status += ", another payload"
 	}
+	if receipt.Erased {
+		status += ", erased"
+	}
 	var id any = receipt.ID
 	if receipt.Status == oncelog.Refused {
 		id = "-"

@@ -26,6 +26,8 @@ export declare class AlreadyStored extends OncelogError {
     readonly name = "AlreadyStored";
     /** The position of the stored event. */
     readonly id: number;
+    /** Whether the stored event was erased. */
+    readonly erased: boolean;
 }
 /** The same request is being served elsewhere. */
 export declare class AlreadyHeld extends OncelogError {

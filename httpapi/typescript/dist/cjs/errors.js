@@ -35,6 +35,8 @@ class AlreadyStored extends OncelogError {
     name = "AlreadyStored";
     /** The position of the stored event. */
     id = this.problem.id;
+    /** Whether the stored event was erased. */
+    erased = this.problem.erased === true;
 }
 exports.AlreadyStored = AlreadyStored;
 /** The same request is being served elsewhere. */

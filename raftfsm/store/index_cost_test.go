@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // call is an event for the tests of what lists cost.
@@ -129,6 +131,16 @@ func TestASmallCustomersListReadsTheNewestEventsOnce(t *testing.T) {
 	require.InDelta(t, 200+10, visits, 1, "the blocks that the index lacks, and one for each candidate")
 }
 
+// The time index knows nothing about positions, so its trial must end after a fixed number of entries.
+func TestAFewEarlyPositionsInALongSpanCostLittle(t *testing.T) {
+	t.Parallel()
+	s := indexedBy(t, 40_000, 4000, func(n int) call { return call{customer: fmt.Sprint("c", n%200), second: n} })
+	q := oncelog.Query{Where: []string{"customer=c7"}, Order: oncelog.ByTimeDescending, Before: 1000, Until: time.Unix(39_000, 0), Limit: 50}
+	found, visits := listWithCost(t, s, q)
+	require.Len(t, found, 5)
+	require.Less(t, visits, 1200, "the time index has 3,900 entries in the span")
+}
+
 // manyFiles returns a store with more files than one step looks at. Only the last, incomplete one has the customer "new".
 func manyFiles(t *testing.T) *Store {
 	const complete = 3 * read.StepLookups * 100
@@ -190,6 +202,36 @@ func TestAListByTimestampEndsOnTimeWithTheIndex(t *testing.T) {
 	rest := newCustomer
 	rest.From = unfinished.Reached
 	require.Len(t, collect(t, s, rest), 1)
+}
+
+func TestACustomersLongListDoesNotWaitForScans(t *testing.T) {
+	t.Parallel()
+	const events = 40_000
+	s := indexedBy(t, events, 10_000, func(n int) call { return call{customer: fmt.Sprint("c", n%20), second: n * 7919 % events} })
+	for range view.SearchTurns {
+		require.NoError(t, s.rewrites.AwaitTurn(t.Context()))
+		defer s.rewrites.EndTurn()
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(time.Minute, cancel).Stop()
+	found := 0
+	for _, err := range s.Events(ctx, oncelog.Query{Where: []string{"customer=c7"}, Order: oncelog.ByTimeDescending}) {
+		require.NoError(t, err)
+		found++
+	}
+	require.Equal(t, events/20, found)
+}
+
+// Each page first reads all blocks that overlap its start, so it must not end right after that.
+func TestALateSearchOfUnsortedEventsAdvancesFar(t *testing.T) {
+	t.Parallel()
+	const events = 60_000
+	s := openStore(t, vfs.NewMem())
+	addCalls(t, s, 0, events, func() int { return 40 }, func(n int) call {
+		return call{customer: "c", status: strings.Repeat("x", 200), second: n * 7919 % events}
+	})
+	_, pages := readLate(t, s, oncelog.Query{Where: []string{"status=error"}, Order: oncelog.ByTime})
+	require.Less(t, pages, 70)
 }
 
 // randomCalls returns calls whose customers have different shares of different ranges of the log.

@@ -231,6 +231,12 @@ func (s *timeSearch) pause(timeIsUp bool) bool {
 	return s.paused
 }
 
+// readsParts reports whether the field index limits what the search has to read.
+func (s *timeSearch) readsParts() bool {
+	byField, usesFields := s.blocks.(*fieldScan)
+	return usesFields && byField.readsParts()
+}
+
 // canPause reports whether the search has a place to continue from.
 func (s *timeSearch) canPause() bool { return s.plan.filter != nil && s.examined != s.start }
 
@@ -293,7 +299,8 @@ func (s *timeSearch) endRound() {
 
 // runSearch runs a search until it's complete or ctx ends. A search that reads many blocks waits
 // for its turn, so that only a few of them run at the same time and no blocks are rewritten during
-// the search. If blocks were rewritten before that, the search restarts and keeps its turn.
+// the search. If blocks were rewritten before that, the search restarts and keeps its turn. A customer's
+// list doesn't wait for those scans while it reads the field index's candidates.
 func (l *Log) runSearch(ctx context.Context, search *timeSearch, pace view.Pace) error {
 	for hasTurn := false; search.blocks != nil; {
 		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
@@ -312,7 +319,7 @@ func (l *Log) runSearch(ctx context.Context, search *timeSearch, pace view.Pace)
 			search.endRound()
 		}
 		// A restart needs the turn too, or it would fail again until the rewrite is complete.
-		if !hasTurn {
+		if !hasTurn && (mustRestart || !search.readsParts()) {
 			if err := l.awaitTurn(ctx, &search.plan.Query); err != nil {
 				return err
 			}
@@ -353,8 +360,9 @@ func (l *Log) searchSome(ctx context.Context, search *timeSearch, pace view.Pace
 			more, err = l.searchStep(search, &left)
 			return err
 		})
-		// A search that is late ends as soon as it can.
-		if err != nil || ctx.Err() != nil && search.canPause() {
+		// A search that is late ends as soon as it can, unless the next one would take long to get here again.
+		isOver := ctx.Err() != nil && search.canPause() && search.credit >= 0
+		if err != nil || isOver {
 			return more, err
 		}
 	}

@@ -160,15 +160,15 @@ func (sc *fieldScan) catchUp(p *part) {
 // nextByTime takes one entry from the time index, and returns its block unless the field index rules it out.
 func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
 	visits := r.Visits
-	first, err := sc.byTime.nextEntry(r)
+	first, isWanted, err := sc.byTime.nextEntry(r)
 	sc.lead -= r.Visits - visits
 	if err != nil {
 		return b, err
 	}
-	if first == 0 {
-		if !r.IsSpent() { // the time index has no more wanted events
-			sc.queue = nil
-		}
+	if first == 0 { // the time index has no more wanted events
+		sc.queue = nil
+	}
+	if !isWanted {
 		return b, nil
 	}
 	p := sc.parts.at(first)
@@ -190,10 +190,10 @@ func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
 	return b, nil
 }
 
+// readsParts reports whether the way by parts is still in the race.
+func (sc *fieldScan) readsParts() bool { return len(sc.queue) > 0 && sc.queue[0].state != leftToTime }
+
 // isInFirstPart reports whether a pause would make the next search begin with the same part, and lose the effort for it.
 func (sc *fieldScan) isInFirstPart() bool {
-	if len(sc.queue) == 0 || sc.queue[0].state == leftToTime {
-		return false
-	}
-	return sc.search.keyBefore(sc.queue[0].least).compare(sc.search.start) <= 0
+	return sc.readsParts() && sc.search.keyBefore(sc.queue[0].least).compare(sc.search.start) <= 0
 }

@@ -12,7 +12,7 @@ import (
 
 // keptCandidates is about how many candidates a search keeps in memory, with 16 bytes for each. If the timestamps
 // aren't sorted, the time index leads through all parts at the same time.
-const keptCandidates = 1 << 18
+const keptCandidates = 1 << 16
 
 // partState says what a search can do with a part.
 type partState uint8

@@ -40,43 +40,43 @@ type timeClass struct {
 }
 
 func (sc *timeScan) next(r *view.Reader) (layout.Block, error) {
-	first, err := sc.nextEntry(r)
-	if err != nil || first == 0 {
-		return layout.Block{}, err
+	for !r.IsSpent() {
+		switch first, isWanted, err := sc.nextEntry(r); {
+		case err != nil || first == 0:
+			return layout.Block{}, err
+		case isWanted:
+			return r.NextBlock(first)
+		}
 	}
-	return r.NextBlock(first)
+	return layout.Block{}, nil
 }
 
-// nextEntry returns the first id of the next block, or 0 where next would return no block.
-func (sc *timeScan) nextEntry(r *view.Reader) (first uint64, err error) {
+// nextEntry returns the first id of the next entry's block, or 0 at the end.
+func (sc *timeScan) nextEntry(r *view.Reader) (first uint64, isWanted bool, err error) {
 	if sc.classes == nil {
 		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
 		// middle.
 		err := r.DB.VisitBlock(sc.search.plan.lo, func(b layout.Block) { sc.from = b.First })
 		if err != nil {
-			return 0, err
+			return 0, false, err
 		}
 		if err := sc.open(r); err != nil {
-			return 0, err
+			return 0, false, err
 		}
 	}
-	for !r.IsSpent() {
-		class, err := sc.nearest(r)
-		if err != nil || class == nil {
-			return 0, err
-		}
-		// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
-		if sc.search.plan.isSearch() {
-			sc.noteExamined()
-		}
-		e := class.ahead[0]
-		class.ahead = class.ahead[1:]
-		sc.search.within = directedSpan(sc.search.plan.Order, e.Span)
-		if wanted, err := sc.wants(r, e.First); err != nil || wanted {
-			return e.First, err
-		}
+	class, err := sc.nearest(r)
+	if err != nil || class == nil {
+		return 0, false, err
 	}
-	return 0, nil
+	// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
+	if sc.search.plan.isSearch() {
+		sc.noteExamined()
+	}
+	e := class.ahead[0]
+	class.ahead = class.ahead[1:]
+	sc.search.within = directedSpan(sc.search.plan.Order, e.Span)
+	isWanted, err = sc.wants(r, e.First)
+	return e.First, isWanted, err
 }
 
 // noteExamined moves the search's key examined as far as no entry that is still to be read has an event. Call it after

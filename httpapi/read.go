@@ -79,7 +79,6 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	warn := s.warnerFor(w, r, q)
 	if wait > 0 {
-		r = r.WithContext(s.asOneRead(r.Context()))
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)
 	} else {
 		err = s.endAtNewest(w, r, p, &q, c, timeout, newOnly)
@@ -390,13 +389,13 @@ func (s *Server) awaitEvents(
 	if err != nil {
 		return q, err
 	}
-	before := cmp.Or(q.Before, math.MaxUint64)
+	before, search := cmp.Or(q.Before, math.MaxUint64), s.asOneRead(ctx)
 	for {
 		end := min(newest, before-1, q.After+min(newest-q.After, stride))
 		q.Before = end + 1
 		var first uint64
 		err := startAfterGap(w.Header(), &q, func() (_ bool, err error) {
-			first, err = s.firstMatch(ctx, q)
+			first, err = s.firstMatch(search, q)
 			return false, err
 		})
 		reached, late := reachedBy(err)
@@ -437,6 +436,7 @@ func (s *Server) awaitEvents(
 			}
 			newest = max(newest, last)
 			began = time.Now()
+			search = s.asOneRead(ctx) // A poll that is up to date doesn't become a large read by waiting.
 		}
 	}
 }

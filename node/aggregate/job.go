@@ -114,7 +114,9 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 		if err != nil {
 			return err
 		}
-		if more && !j.mayStaySmall(worker, fold) {
+		// Only a total of a few scattered events keeps its small steps. With thousands, or with columns, it would delay
+		// the pages that wait behind it, and its own other workers.
+		if more && (j.pacer.isLarge() || usesColumns || worker.Added() >= stepRows || fold.Full()) {
 			betweenLargeSteps()
 		}
 		// A crowd of totals can fill a container with their folds, before any of them has merged one.
@@ -139,17 +141,6 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 		}
 	}
 	return nil
-}
-
-// mayStaySmall reports whether a worker that has made a step may finish the scan as a small read. A total that is bound
-// to become large would only delay the small reads, and its own other workers.
-func (j *job) mayStaySmall(worker *store.ScanWorker, fold *query.Fold) bool {
-	// Merging and sorting the groups of a full fold takes far longer than a step.
-	if j.pacer.isLarge() || fold.Full() {
-		return false
-	}
-	share, isKnown := worker.Progress()
-	return !isKnown || share*smallSteps >= 1
 }
 
 // merge moves a fold into the result, once it has the memory for that.

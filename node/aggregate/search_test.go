@@ -171,8 +171,8 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 		for name, q := range map[string]oncelog.Query{
 			"a small customer": {Where: []string{"customer=small"}},
 			"a rare topic":     {Topics: []string{"rare"}},
-			"a short time":     {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+100*batch, 0)},
-			"a few positions":  {After: testEvents, Before: testEvents + 100*batch},
+			"a short time":     {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+60*batch, 0)},
+			"a few positions":  {After: testEvents, Before: testEvents + 60*batch},
 		} {
 			assert.NoError(t, run(q), name)
 		}
@@ -180,7 +180,7 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 
 		for name, q := range map[string]oncelog.Query{
 			"many positions": {After: testEvents},
-			"a long time":    {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+400*batch, 0)},
+			"a long time":    {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+200*batch, 0)},
 		} {
 			result, err := query.NewResult(oncelog.Aggregation{Query: q})
 			require.NoError(t, err)
@@ -190,7 +190,7 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			require.ErrorIs(t, j.scan(ctx, scan, 1), context.DeadlineExceeded, name)
 			cancel()
-			require.Less(t, int(scan.Parsed()), 50*batch, "%s: the first step shows that the total is large", name)
+			require.Less(t, int(scan.Parsed()), 100*batch, "%s: a total of thousands of events must not delay pages", name)
 		}
 	})
 }

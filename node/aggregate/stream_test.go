@@ -24,7 +24,7 @@ type servedRunner struct {
 	httpapi.Operator
 	httpapi.Scanner
 	*Runner
-	// newest is the last event that readers can see. When a reader waits, onWait is called, and the others arrive.
+	// newest is the last event that readers can see. When a reader waits, onWait lets more of them arrive.
 	newest uint64
 	onWait func()
 }
@@ -36,7 +36,6 @@ func (s *servedRunner) Events(ctx context.Context, q oncelog.Query, _ oncelog.Co
 func (s *servedRunner) Await(ctx context.Context, _ oncelog.Query, _ uint64) (uint64, error) {
 	if ctx.Err() == nil {
 		s.onWait()
-		s.newest = s.store.LastID()
 	}
 	return s.newest, nil
 }
@@ -84,8 +83,13 @@ func TestAStreamOrALongPollIsOneRead(t *testing.T) {
 		}
 
 		var caughtUp time.Time
-		s.onWait = func() { caughtUp = time.Now() }
+		s.onWait = func() {
+			caughtUp = time.Now()
+			s.newest = min(s.newest+stride, r.store.LastID())
+		}
 		s.search(t, "text/event-stream", "", 4*stride)
 		require.Zero(t, time.Since(caughtUp), "a stream that has caught up is small again")
+		s.newest = 1
+		require.Zero(t, s.search(t, "application/json", "&wait=5", 4*stride), "a long poll that is up to date stays small")
 	})
 }

@@ -202,18 +202,6 @@ func (s *blockSet) next(from, end uint64) uint64 {
 	return from
 }
 
-// shareBefore returns about which share of the set's ids is below id.
-func (s *blockSet) shareBefore(id uint64) float64 {
-	var before, all int
-	for i, word := range s.words {
-		all += bits.OnesCount64(word)
-		if s.idOf(uint64(i)*64) < id {
-			before = all
-		}
-	}
-	return float64(before) / float64(max(all, 1))
-}
-
 // idOf returns the first of the ids that a bit stands for.
 func (s *blockSet) idOf(bit uint64) uint64 { return s.lo + (bit << s.shift) }
 

@@ -29,6 +29,8 @@ type ScanWorker struct {
 	isErasedCounted bool
 	// blockFirst is the first id of the block whose events the fold is getting.
 	blockFirst uint64
+	// added counts the calls of fold.Add.
+	added int
 	// cost is the work of the current step, in the unit of stepBytes.
 	cost   int
 	tables view.TableReader
@@ -66,18 +68,8 @@ func (k *ScanWorker) Step() (more bool, err error) {
 	return k.at <= k.end || k.scan.taken.Load() < k.scan.Parts(), err
 }
 
-// Progress returns about which share of the scan lies behind the worker. With the field index, that's unknown, because
-// the candidates can be anywhere.
-func (k *ScanWorker) Progress() (share float64, isKnown bool) {
-	c, p := k.scan, &k.scan.plan
-	switch {
-	case len(c.values.required) > 0:
-		return 0, false
-	case c.wanted != nil:
-		return c.wanted.shareBefore(k.at), true
-	}
-	return float64(k.at-p.lo) / float64(p.hi+1-p.lo), true
-}
+// Added returns how many events from blocks the worker has passed to its fold.
+func (k *ScanWorker) Added() int { return k.added }
 
 // readStep reads the blocks of one step. Unlike [readBlocks], it decodes them all in one place. If each has
 // only one event, passing them around would take a sixth of the scan's time.
@@ -226,6 +218,7 @@ func (k *ScanWorker) visit(b *layout.Block) {
 		case selected:
 			r.View(id, &k.event)
 			k.fold.Add(&k.event)
+			k.added++
 		case selectedButErased:
 			r.View(id, &k.event)
 			k.countErased()

@@ -28,8 +28,12 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because "
 	// A search for the selected events can take long, so it only checks a suspicion.
 	if isMissing && (c.Source != "" || len(c.Where) > 0) {
-		w, isMissing = aboutGroups(s.reviewSelected(ctx, c, groups))
-		detail += "among the events that it selects, "
+		warnings, hasEvents := s.reviewSelected(ctx, c, groups)
+		// The key can't be changed later, so a likely typo counts even before the consumer has selected an event.
+		if isTypo := w.Code == oncelog.WarnDoubtful; hasEvents || !isTypo {
+			w, isMissing = aboutGroups(warnings)
+			detail += "among the events that it selects, "
+		}
 	}
 	if !isMissing {
 		return nil
@@ -48,18 +52,19 @@ func aboutGroups(warnings []oncelog.Warning) (_ oncelog.Warning, ok bool) {
 }
 
 // reviewSelected is like review, but only looks at the events that a consumer selects.
-func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a oncelog.Aggregation) []oncelog.Warning {
+func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a oncelog.Aggregation) (_ []oncelog.Warning, hasEvents bool) {
 	ctx, cancel := context.WithTimeout(ctx, selectionTime)
 	defer cancel()
 	var newest uint64
 	for r, err := range s.cfg.Log.Events(ctx, oncelog.Query{Allowed: c.Topics, Order: oncelog.ByIDDescending, Limit: 1}, oncelog.Stale) {
 		if err != nil {
-			return nil
+			return nil, false
 		}
 		newest = r.ID
 	}
-	log := selectedLog{log: s.cfg.Log, consumer: c, after: max(newest, selectionReach) - selectionReach}
-	return query.Review(ctx, log, a, nil)
+	log := &selectedLog{log: s.cfg.Log, consumer: c, after: max(newest, selectionReach) - selectionReach}
+	warnings := query.Review(ctx, log, a, nil)
+	return warnings, log.hasEvents
 }
 
 // selectedLog is a [query.Log] with the events after a position that a consumer selects. It knows nothing about topics.
@@ -67,17 +72,26 @@ type selectedLog struct {
 	log      Log
 	consumer *oncelog.Consumer
 	after    uint64
+	// hasEvents is set once a query has found an event.
+	hasEvents bool
 }
 
-func (l selectedLog) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+func (l *selectedLog) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
 	q.Source = l.consumer.Source
 	q.Where = slices.Concat(q.Where, l.consumer.Where)
 	q.After = max(q.After, l.after)
 	// Each event of a sample may need a long search, and one is enough if it has the key.
 	q.Limit = 1
-	return l.log.Events(ctx, q, oncelog.Stale)
+	return func(yield func(oncelog.Record, error) bool) {
+		for r, err := range l.log.Events(ctx, q, oncelog.Stale) {
+			l.hasEvents = l.hasEvents || err == nil
+			if !yield(r, err) {
+				return
+			}
+		}
+	}
 }
 
-func (selectedLog) HasTopic(string) bool { return true }
+func (*selectedLog) HasTopic(string) bool { return true }
 
-func (selectedLog) TopicNames(oncelog.TopicPatterns, int) []string { return nil }
+func (*selectedLog) TopicNames(oncelog.TopicPatterns, int) []string { return nil }

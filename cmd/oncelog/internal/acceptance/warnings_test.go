@@ -125,6 +125,8 @@ func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 	assert.Empty(t, warningOf("where", byWhere))
 	assert.Empty(t, warningOf("source", bySource))
 
+	assert.Contains(t, warningOf("early-typo", oncelog.ConsumerSettings{Where: disputed, Key: "/payload/crad"}), "did you mean")
+
 	store("bank", `{"status":"disputed","dispute":"d1"}`)
 	assert.Contains(t, warningOf("mistyped", mistyped), "did you mean")
 	assert.Contains(t, warningOf("mistyped", mistyped), "among the events that it selects")

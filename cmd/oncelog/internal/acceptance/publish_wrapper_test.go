@@ -40,6 +40,7 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		lines    = "publish -t trail --lines"
 		page     = `{"next":null,"tags":[{"a":1}],"Records":[` + trailRecords + `],"count":2}` + "\n"
 		indented = "{\n  \"Records\": [\n    " + trailRecords + "\n  ]\n}\n"
+		complete = `{"topic":"trail","event_id":"e1","source":"aws","timestamp":"2026-12-01T10:00:00Z","payload":{}}`
 		order    = `{"items":[{"sku":"a"}],"order":"o1"}` + "\n"
 	)
 	for _, c := range []struct {
@@ -47,6 +48,7 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		status             int
 	}{
 		{"complete events", trail, "publish", cli.ExitFailed},
+		{"complete events and other members", `{"count":1,"Records":[` + complete + `]}`, "publish", cli.ExitFailed},
 		{"payloads", trail, byID, cli.ExitFailed},
 		{"skipped", trail, byID + " --keep-going", cli.ExitFailed},
 		{"indented", "\ufeff" + indented, byID, cli.ExitFailed},
@@ -69,6 +71,8 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		assert.Regexp(t, "add --keep-going\n$", publish(input, byID).err, input)
 		assert.NotContains(t, publish(input, lines).err, "jq", input)
 	}
+	assert.Regexp(t, "add --keep-going\n$", publish(`{"eventID":null,"items":[{"eventID":"sku1"}]}`, byID).err)
+	assert.NotContains(t, publish(`{"errors":[{"code":1}]}`+"\n"+`{"status":"ok"}`+"\n", lines).err, "jq")
 	assert.NotContains(t, publish(`{"eventID":"e8","parts":[{"eventID":"e7"}]}`, lines+" --event-id-from eventID").err, "jq")
 }
 

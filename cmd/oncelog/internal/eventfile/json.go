@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -175,18 +176,28 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	if kind := value.Kind(); kind != '{' && kind != '[' && (a == nil || a.elements == 1 && a.line == line) {
 		j.broken = &brokenValue{lastLine: line}
 	}
-	return Batch{}, &LineError{line, j.wrapperAt(value).explain(t.cause(value, err)), true}
+	return Batch{}, &LineError{line, j.wrapperAt(value, err).explain(t.cause(value, err)), true}
 }
 
-// wrapperAt returns the wrapper that a text begins with, if that's the input's first value, or else nil.
-func (j *jsonReader) wrapperAt(text []byte) *wrapper {
+// wrapperAt returns the wrapper that a text begins with, if that's the input's first value, or else nil. cause is why
+// that value isn't an event.
+func (j *jsonReader) wrapperAt(text []byte, cause error) *wrapper {
 	if j.begun || j.array != nil {
 		return nil
 	}
+	// An order with a wrong id is still an order, even if its items have ids.
+	mayWrap := errors.Is(cause, errLongEvent) || lacksField(cause)
 	return findWrapper(text, func(element []byte) bool {
 		_, err := j.event(element)
-		return err == nil
+		return err == nil && mayWrap
 	})
+}
+
+// lacksField reports whether an error says that a payload lacks a field that a flag names, or that an event has no valid topic.
+func lacksField(err error) bool {
+	invalid, ok := errors.AsType[*oncelog.ValidationError](err)
+	isAboutTopic := func(f oncelog.FieldError) bool { return f.Pointer == "/topic" }
+	return errors.As(err, new(missingError)) || ok && slices.ContainsFunc(invalid.Fields, isAboutTopic)
 }
 
 // syntaxError explains an error of the decoder, and notes what to skip if reading continues.
@@ -199,7 +210,7 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case errors.Is(err, errLongEvent):
-		at, err = start, j.wrapperAt(t.held).explain(errLongEvent)
+		at, err = start, j.wrapperAt(t.held, errLongEvent).explain(errLongEvent)
 	case !isSyntax || errors.Is(err, t.err): // the source failed
 		return &LineError{t.lineAt(start), t.err, false}
 	case errors.Is(err, io.ErrUnexpectedEOF) && j.array != nil:

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/simnet"
 	"github.com/oncelog/oncelog/node/testlog"
 )
@@ -66,6 +69,48 @@ func TestAVoterIsReadyWhileAnotherNodeIsDown(t *testing.T) {
 		require.NoError(t, nodes[0].Close())
 		awaitReady(t, nodes[1].Node, nodes[2].Node)
 		awaitReady(t, start(t, testNode(t, "n4", nodes[1].GossipAddr())))
+	})
+}
+
+func TestANewNodeBecomesReadyUnderLoadNextToADistantOne(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		leader, others := leaderOf(t, startCluster(t))
+		stored, _ := networks.Load(t)
+		network := stored.(*simnet.Network)
+		network.Delay(leader.c.Name, others[0].c.Name, 150*time.Millisecond)
+		network.Delay(others[0].c.Name, leader.c.Name, 150*time.Millisecond)
+		ctx, stop := context.WithCancel(t.Context())
+		var load sync.WaitGroup
+		defer load.Wait()
+		defer stop()
+		load.Go(func() {
+			for i := 0; sleep.For(ctx, time.Millisecond/2); i++ {
+				_, _ = leader.publish(ctx, []oncelog.Event{someEvent(fmt.Sprint(i))}) // The rate is checked below.
+			}
+		})
+		before := leader.group.CommitIndex()
+		time.Sleep(300 * time.Millisecond)
+		require.Greater(t, leader.group.CommitIndex(), before+128, "a round trip takes more entries than a node may lag")
+
+		waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		require.NoError(t, start(t, testNode(t, "n4", leader.GossipAddr())).WaitReady(waiting))
+	})
+}
+
+// Gossip only notices a node's return some time after Raft.
+func TestARollingRestartGetsNoWarning(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		var output testlog.Buffer
+		for _, n := range startCluster(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&output, nil)) }) {
+			require.NoError(t, n.Close())
+			time.Sleep(20 * time.Second)
+			n.restart()
+			require.NoError(t, n.WaitReady(t.Context()))
+		}
+		require.NotContains(t, output.String(), "without a majority")
 	})
 }
 

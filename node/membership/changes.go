@@ -90,7 +90,7 @@ func (c *Cluster) Configuration() (servers []raft.Server, at uint64) {
 // report whether they are new or have caught up.
 func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map[uuid.UUID]Status) view {
 	v := newView(servers, c.Gossip.Members())
-	// Use the commit index from the same round. Under load, the current one would make all nodes seem
+	// Use the commit index from the start of the round. Under load, a later one would make all nodes seem
 	// behind.
 	commit := answers[c.Group.Self].Commit
 	answers = c.askSlow(ctx, v, servers, answers)

@@ -134,23 +134,18 @@ func (c *Cluster) present() (others []uuid.UUID) {
 	return others
 }
 
-// reachable returns the other nodes that are known to be alive.
-func (c *Cluster) reachable() []uuid.UUID {
-	if c.Responding == nil {
-		return c.present()
-	}
-	return union(c.present(), c.Responding()) // a firewall may block only gossip
-}
-
 // Ask returns the status of this node, and of each node that is known to be alive and that responds in
 // time. The monitor calls it every second. The guards of the membership work with the same
 // responses (see Run).
 func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
-	asked := c.reachable()
+	asked := c.present()
+	if c.Responding != nil {
+		asked = union(asked, c.Responding()) // a firewall may block only gossip
+	}
 	if c.Group.State() != raft.Leader && c.Group.Silence() > maxSilence {
 		asked = c.everyone() // the leader may have removed this node while gossip didn't work
 	}
-	begin := time.Now()
+	begin, commit := time.Now(), c.Group.CommitIndex()
 	answers := statuses(ctx, c.Client, asked, statusTimeout)
 	c.forgetFarewells(begin, answers)
 	cluster := c.Dir.Identity().ClusterID
@@ -168,10 +163,20 @@ func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 	}
 	answers[c.Group.Self] = c.Status()
 	select {
-	case c.Rounds <- answers:
+	case c.Rounds <- withCommit(answers, c.Group.Self, commit):
 	default: // Run is still busy, and old responses would be of no use afterwards
 	}
 	return answers
+}
+
+// withCommit returns a copy of a round in which this node has the commit index from the round's start. While the round
+// waits for a distant node, that index keeps growing, and under load, no new node would ever seem to have caught up.
+func withCommit(answers map[uuid.UUID]Status, self uuid.UUID, commit uint64) map[uuid.UUID]Status {
+	own := answers[self]
+	own.Commit = commit
+	round := maps.Clone(answers)
+	round[self] = own
+	return round
 }
 
 // Members maps the id of each member to its name. It includes members whose addition isn't committed

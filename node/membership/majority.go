@@ -43,7 +43,8 @@ func (c *Cluster) WarnBeforeStop(ctx context.Context) {
 		return
 	}
 	servers := c.Group.GetConfiguration().Configuration().Servers
-	answers := statuses(ctx, c.Client, c.reachable(), statusTimeout)
+	// In a rolling restart, gossip may not know yet that the previous node is back.
+	answers := statuses(ctx, c.Client, c.others(), statusTimeout)
 	stays := func(s raft.Server) bool {
 		status, responds := answers[serverID(s)]
 		return responds && !status.Stopping

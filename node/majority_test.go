@@ -143,7 +143,7 @@ func TestANodeWarnsIfItsStopEndsTheMajority(t *testing.T) {
 	const warning = "this stop leaves the running nodes without a majority"
 	for name, c := range map[string]struct {
 		added int
-		// Each step stops so many of the first nodes at the same time.
+		// Each step stops that many of the first nodes at the same time.
 		steps []int
 		warns []bool
 	}{

@@ -169,7 +169,7 @@ func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 	return answers
 }
 
-// withCommit returns a copy of a round in which this node has the commit index from the round's start. While the round
+// withCommit returns a copy of a round, where this node has the commit index from the round's start. While the round
 // waits for a distant node, that index keeps growing, and under load, no new node would ever seem to have caught up.
 func withCommit(answers map[uuid.UUID]Status, self uuid.UUID, commit uint64) map[uuid.UUID]Status {
 	own := answers[self]

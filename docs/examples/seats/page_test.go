@@ -77,6 +77,20 @@ func TestTheLimitsOfTheRecipe(t *testing.T) {
 		require.NoError(t, Confirm(ctx, log, newBooking(t, "next", "A1")))
 		require.ErrorIs(t, Confirm(ctx, log, newBooking(t, "next", "A3")), oncelog.ErrConflict)
 
+		// A guest abandons the booking before paying.
+		unpaid := newBooking(t, "unpaid", "B1")
+		require.NoError(t, Reserve(ctx, log, unpaid, ttl))
+		require.ErrorIs(t, Reserve(ctx, log, newBooking(t, "unpaid", "B2"), ttl), oncelog.ErrOtherRows)
+		require.ErrorIs(t, Cancel(ctx, log, unpaid), oncelog.ErrNotFound)
+		require.ErrorIs(t, Reserve(ctx, log, newBooking(t, "waiting", "B1"), ttl), oncelog.ErrOverLimit)
+		require.NoError(t, log.Release(ctx, unpaid.Key(), "checkout"))
+		require.NoError(t, Reserve(ctx, log, newBooking(t, "waiting", "B1"), ttl))
+
+		// A worker finds the booking of a cancellation.
+		refund := c.Events()[1]
+		require.JSONEq(t, `{"seat":"A1","seats":-1}`, string(refund.Payload))
+		require.True(t, refund.Timestamp.Equal(left.Timestamp))
+
 		// A booking is erased before it's canceled.
 		require.NoError(t, Confirm(ctx, log, other))
 		events := c.Events()

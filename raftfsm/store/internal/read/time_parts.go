@@ -14,7 +14,7 @@ import (
 // aren't sorted, the time index leads through all parts at the same time.
 const keptCandidates = 1 << 16
 
-// partState says what a search can do with a part.
+// partState determines what a search can do with a part.
 type partState uint8
 
 const (

@@ -234,6 +234,8 @@ func (s *sale) take(booking oncelog.Event) {
 }
 
 // giveUp cancels a booking, and sometimes erases it. Then the payment and the cancellation both arrive again.
+//
+//nolint:testifylint // each guest has its own goroutine, where require must not be used
 func (s *sale) giveUp(random *rand.Rand, booking oncelog.Event) {
 	s.locked(func() { s.owners[seatOf(booking)] = "" })
 	assert.NoError(s.t, s.retry(s.cancel, booking, lostCancellation))

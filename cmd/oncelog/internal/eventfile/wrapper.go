@@ -11,8 +11,6 @@ import (
 	"unicode/utf16"
 
 	"github.com/go-json-experiment/json/jsontext"
-
-	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // wrapper is an object whose purpose is to hold an array of events, such as CloudTrail's {"Records": [...]}.
@@ -67,8 +65,8 @@ func readFirstObject(d *jsontext.Decoder) (first []byte, err error) {
 }
 
 func (w *wrapper) advice() string {
-	return fmt.Sprintf("to publish each element of the array %q as an event, pipe the JSON through: jq -c %s",
-		w.array, shellwords.Quote(jqElements(w.array)))
+	return fmt.Sprintf("to publish each element of the array %q as an event, pipe the JSON through: jq -c '%s'",
+		w.array, jqElements(w.array))
 }
 
 // explain adds the advice to the error that the wrapper has caused. If w is nil, it returns err.
@@ -99,8 +97,9 @@ func jqElements(name string) string {
 	}
 	var escaped strings.Builder
 	for _, r := range name {
-		// A backslash could begin an interpolation, and people can't copy what a terminal doesn't print.
-		if r != '"' && r != '\\' && unicode.IsPrint(r) {
+		// A backslash could begin an interpolation, an apostrophe would end the shell's quotes, and people can't copy
+		// what a terminal doesn't print.
+		if !strings.ContainsRune(`"\'`, r) && unicode.IsPrint(r) {
 			escaped.WriteRune(r)
 			continue
 		}

@@ -196,7 +196,7 @@ func TestServeReturnsALostAcknowledgment(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				loseMajority := func() {
-					assert.NoError(t, other.Crash())
+					assert.NoError(t, other.Crash()) //nolint:testifylint // this is not the goroutine of the test
 					time.AfterFunc(3*time.Second, stop)
 				}
 				err := Serve(ctx, testNode(t, "n2", other.GossipAddr()), func(ctx context.Context, n *Node) error {

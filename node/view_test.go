@@ -133,8 +133,9 @@ func TestAWaitWithoutProgressCountsTowardAViewsTimeout(t *testing.T) {
 				readers.Go(func() {
 					time.Sleep(delay)
 					begun := time.Now()
-					assert.ErrorIs(t, view.Read(t.Context(), nil), oncelog.ErrUnavailable)
+					err := view.Read(t.Context(), nil)
 					assert.WithinRange(t, time.Now(), begun.Add(timeout), begun.Add(timeout+timeout/10), "the call after %s", delay)
+					assert.ErrorIs(t, err, oncelog.ErrUnavailable)
 				})
 			}
 		}

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -174,7 +173,7 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 			"a short time":     {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+60*batch, 0)},
 			"a few positions":  {After: testEvents, Before: testEvents + 60*batch},
 		} {
-			assert.NoError(t, run(q), name)
+			require.NoError(t, run(q), name)
 		}
 		require.ErrorIs(t, run(oncelog.Query{Where: []string{"customer=large"}}), context.DeadlineExceeded)
 

@@ -188,7 +188,7 @@ func (s *sale) visit(random *rand.Rand, booking oncelog.Event) {
 		}
 		return
 	}
-	if !assert.NoError(s.t, err) {
+	if !assert.NoError(s.t, err) { //nolint:testifylint // a guest has its own goroutine
 		return
 	}
 	s.note(paidLate, isLate)

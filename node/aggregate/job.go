@@ -118,6 +118,8 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 		// the pages that wait behind it, and its own other workers.
 		if more && (j.pacer.isLarge() || usesColumns || worker.Added() >= stepRows || fold.Full()) {
 			betweenLargeSteps()
+		} else if more {
+			j.pacer.pause() // Pages that are waiting go first.
 		}
 		// A crowd of totals can fill a container with their folds, before any of them has merged one.
 		if more && j.share.memory.held.Load() >= largeBytes && !j.share.memory.hasRoom(0) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -177,6 +178,8 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 		}
 		require.ErrorIs(t, run(oncelog.Query{Where: []string{"customer=large"}}), context.DeadlineExceeded)
 
+		requirePageOvertakes(t, r, oncelog.Query{Where: []string{"customer=small"}})
+
 		for name, q := range map[string]oncelog.Query{
 			"many positions": {After: testEvents},
 			"a long time":    {Since: time.Unix(testEvents, 0), Until: time.Unix(testEvents+200*batch, 0)},
@@ -192,6 +195,36 @@ func TestATotalStaysSmallForAsManyStepsAsAList(t *testing.T) {
 			require.Less(t, int(scan.Parsed()), 100*batch, "%s: a total of thousands of events must not delay pages", name)
 		}
 	})
+}
+
+// requirePageOvertakes requires that a read gets a turn before a small total that has queued earlier is complete.
+func requirePageOvertakes(t *testing.T, r *Runner, q oncelog.Query) {
+	defer func(usual *cores) { r.cores = usual }(r.cores)
+	r.cores = newCores(1, func() uint64 { return 0 })
+	result, err := query.NewResult(oncelog.Aggregation{Query: q})
+	require.NoError(t, err)
+	j := r.newJob(result, 1)
+	scan, err := r.store.NewParallelScan(t.Context(), q, j.pacer.run)
+	require.NoError(t, err)
+	j.pacer.pause()
+	require.NoError(t, r.cores.small.awaitTurn(t.Context()))
+	var reads errgroup.Group
+	reads.Go(func() error {
+		defer j.pacer.pause()
+		return j.scan(t.Context(), scan, 1)
+	})
+	synctest.Wait()
+	var parsedBefore uint64
+	reads.Go(func() error {
+		return r.cores.small.run(t.Context(), func() error {
+			parsedBefore = scan.Parsed()
+			return nil
+		})
+	})
+	synctest.Wait()
+	r.cores.small.endTurn()
+	require.NoError(t, reads.Wait())
+	require.Less(t, parsedBefore, scan.Parsed())
 }
 
 func TestNoTurnIsHeldWhileAClientReads(t *testing.T) {

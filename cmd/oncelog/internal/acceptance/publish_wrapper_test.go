@@ -72,6 +72,9 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		assert.NotContains(t, publish(input, lines).err, "jq", input)
 	}
 	assert.Regexp(t, "add --keep-going\n$", publish(`{"eventID":null,"items":[{"eventID":"sku1"}]}`, byID).err)
+	orders := `{"items":[{"eventID":"sku1"}],"total":3}` + "\n" + `{"eventID":"o2","items":[{"eventID":"sku2"}]}` + "\n"
+	assert.Regexp(t, "add --keep-going\n$", publish(orders, byID).err)
+	assert.NotContains(t, publish(orders, lines+" --event-id-from eventID").err, "jq")
 	assert.NotContains(t, publish(`{"errors":[{"code":1}]}`+"\n"+`{"status":"ok"}`+"\n", lines).err, "jq")
 	assert.NotContains(t, publish(`{"eventID":"e8","parts":[{"eventID":"e7"}]}`, lines+" --event-id-from eventID").err, "jq")
 }

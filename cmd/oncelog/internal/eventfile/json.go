@@ -185,8 +185,9 @@ func (j *jsonReader) wrapperAt(text []byte, cause error) *wrapper {
 	if j.begun || j.array != nil {
 		return nil
 	}
-	// An order with a wrong id is still an order, even if its items have ids.
-	mayWrap := errors.Is(cause, errLongEvent) || lacksField(cause)
+	// An order is still an order if its id is wrong, or if more values follow, even if its items have ids.
+	isAlone := len(bytes.TrimSpace(j.text.held[len(text):])) == 0
+	mayWrap := errors.Is(cause, errLongEvent) || isAlone && lacksField(cause)
 	return findWrapper(text, func(element []byte) bool {
 		_, err := j.event(element)
 		return err == nil && mayWrap

@@ -99,7 +99,7 @@ func (r *lineReader) warnOfWrapper() {
 	r.wrapper = findWrapper(text, func(element []byte) bool { return hasID(element) && !hasID(line) })
 	// In a log, the first line may only happen to look like a wrapper.
 	rest := bytes.TrimSpace(r.text.held[r.text.next:])
-	if r.wrapper != nil && jsontext.Value(line).IsValid() && len(rest) > 0 && findWrapper(rest, hasID) == nil {
+	if r.wrapper != nil && jsontext.Value(line).IsValid() && len(rest) > 0 && findWrapper(rest, func([]byte) bool { return false }) == nil {
 		r.wrapper = nil
 	}
 	if r.wrapper != nil {

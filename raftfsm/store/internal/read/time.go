@@ -186,8 +186,8 @@ type timeSearch struct {
 	patience uint64
 	// examined is a key up to which the search has examined all events. It only moves if the query selects by content.
 	examined sortKey
-	// These fields are only used with a filter. credit is how many more steps the search has made since examined passed
-	// start than before. paused means that the search has ended at examined.
+	// These fields are only used with a filter. credit is how many more entries of the time index the search has read
+	// since examined passed after than before. paused means that the search has ended at examined.
 	credit int
 	paused bool
 }
@@ -212,7 +212,7 @@ func (l *Log) searchTimes(
 	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).Time(), ID: search.examined.id}, nil
 }
 
-// pause decides after each step whether a search with a filter ends before it's complete. A rare
+// pause decides after each round whether a search with a filter ends before it's complete. A rare
 // match would otherwise make it read the whole log before the reader gets any event or a place to
 // continue from.
 //
@@ -220,15 +220,19 @@ func (l *Log) searchTimes(
 // timestamps aren't sorted. So unless time is up, a search first advances for as long as it took
 // to get past them.
 func (s *timeSearch) pause(timeIsUp bool) bool {
-	if !s.canPause() {
+	// The next search would have to read the same parts of the field index again.
+	isWorthIt := s.credit > 0 && !s.readsParts()
+	s.paused = s.canPause() && (timeIsUp || isWorthIt)
+	return s.paused
+}
+
+// countEntry updates credit for an entry of the time index.
+func (s *timeSearch) countEntry() {
+	if s.examined == s.after {
 		s.credit--
-		return false
+		return
 	}
 	s.credit++
-	byField, usesFields := s.blocks.(*fieldScan)
-	losesEffort := usesFields && byField.isInFirstPart()
-	s.paused = timeIsUp || s.credit > 0 && !losesEffort
-	return s.paused
 }
 
 // readsParts reports whether the field index limits what the search has to read.

@@ -45,6 +45,8 @@ type fieldScan struct {
 	lead int
 	// isBehind means that the way by parts has moved the search's key examined since byTime began.
 	isBehind bool
+	// reach is where the span of byTime's latest entry ends, in the direction of the query.
+	reach layout.Instant
 	// isSpanShort is the result of [partList.isSpanShort].
 	isSpanShort bool
 }
@@ -124,7 +126,7 @@ func (sc *fieldScan) begin(p *part) {
 	sc.inPart = newBlockScan(p.first, p.last, sc.search.plan.Order == oncelog.ByTimeDescending)
 	sc.inPart.long = true
 	sc.inPart.values.current = p.stretch
-	sc.lead += p.candidates.Blocks() * blockEffort
+	sc.lead += p.candidates.Blocks()*blockEffort + len(p.candidates)
 }
 
 // nextInPart returns the next block of the queue's first part, or drops that part.
@@ -146,9 +148,11 @@ func (sc *fieldScan) nextInPart(r *view.Reader, p *part) (layout.Block, error) {
 	return b, nil
 }
 
-// catchUp lets the time index start over at the queue's first part. It would never get anywhere if it did that for each short turn.
+// catchUp lets the time index start over at the queue's first part.
 func (sc *fieldScan) catchUp(p *part) {
-	isWorthIt := sc.byTime.classes == nil || sc.lead >= trialEffort || p.state == leftToTime
+	// It would never get anywhere if it did that for each short turn, or only to read the same wide blocks again.
+	isLongTurn := sc.lead >= trialEffort || p.state == leftToTime
+	isWorthIt := sc.byTime.classes == nil || isLongTurn && sc.reach < sc.search.examined.at
 	if !sc.isBehind || !isWorthIt {
 		return
 	}
@@ -165,6 +169,7 @@ func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
 	if err != nil {
 		return b, err
 	}
+	sc.reach = sc.search.within.Greatest
 	if first == 0 { // the time index has no more wanted events
 		sc.queue = nil
 	}
@@ -192,8 +197,3 @@ func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
 
 // readsParts reports whether the way by parts is still in the race.
 func (sc *fieldScan) readsParts() bool { return len(sc.queue) > 0 && sc.queue[0].state != leftToTime }
-
-// isInFirstPart reports whether a pause would make the next search begin with the same part, and lose the effort for it.
-func (sc *fieldScan) isInFirstPart() bool {
-	return sc.readsParts() && sc.search.keyBefore(sc.queue[0].least).compare(sc.search.start) <= 0
-}

@@ -71,6 +71,7 @@ func (sc *timeScan) nextEntry(r *view.Reader) (first uint64, isWanted bool, err 
 	// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
 	if sc.search.plan.isSearch() {
 		sc.noteExamined()
+		sc.search.countEntry()
 	}
 	e := class.ahead[0]
 	class.ahead = class.ahead[1:]

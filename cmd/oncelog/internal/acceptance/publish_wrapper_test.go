@@ -53,6 +53,7 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		{"skipped", trail, byID + " --keep-going", cli.ExitFailed},
 		{"indented", "\ufeff" + indented, byID, cli.ExitFailed},
 		{"other members", page, byID, cli.ExitFailed},
+		{"several pages", page + page, byID, cli.ExitFailed},
 		{"too large for a payload", above(oncelog.MaxPayloadBytes), byID, cli.ExitFailed},
 		{"too large for a request", above(oncelog.MaxBodyBytes + 16<<20), byID, cli.ExitFailed},
 		{"lines", trail + trail, lines, cli.ExitGood},
@@ -71,12 +72,26 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		assert.Regexp(t, "add --keep-going\n$", publish(input, byID).err, input)
 		assert.NotContains(t, publish(input, lines).err, "jq", input)
 	}
-	assert.Regexp(t, "add --keep-going\n$", publish(`{"eventID":null,"items":[{"eventID":"sku1"}]}`, byID).err)
-	orders := `{"items":[{"eventID":"sku1"}],"total":3}` + "\n" + `{"eventID":"o2","items":[{"eventID":"sku2"}]}` + "\n"
-	assert.Regexp(t, "add --keep-going\n$", publish(orders, byID).err)
-	assert.NotContains(t, publish(orders, lines+" --event-id-from eventID").err, "jq")
-	assert.NotContains(t, publish(`{"errors":[{"code":1}]}`+"\n"+`{"status":"ok"}`+"\n", lines).err, "jq")
-	assert.NotContains(t, publish(`{"eventID":"e8","parts":[{"eventID":"e7"}]}`, lines+" --event-id-from eventID").err, "jq")
+	const (
+		withID    = `{"eventID":"o2","items":[{"eventID":"sku2","at":"2026-12-01"}]}` + "\n"
+		withoutID = `{"items":[{"eventID":"sku1"}],"total":3}` + "\n"
+		failure   = `{"errors":[{"code":1}]}` + "\n"
+	)
+	for _, input := range []string{`{"eventID":null,"items":[{"eventID":"sku1"}]}`, withID, withoutID + withID, failure + withID} {
+		assert.Regexp(t, "add --keep-going\n$", publish(input, byID+" --timestamp-from at").err, input)
+		assert.NotContains(t, publish(input, lines+" --event-id-from eventID").err, "jq -c '.", input)
+	}
+	assert.NotContains(t, publish(failure+`{"status":"ok"}`+"\n", lines).err, "jq")
+	assert.NotContains(t, publish(strings.ReplaceAll(withID, ",", ",\n"), lines+" --event-id-from eventID").err, ".items[]")
+	assert.NotContains(t, publish(trail, lines+" --event-id-from /Records/0/eventID").err, "jq")
+}
+
+func TestLookingForAWrapperDecidesNoOrderOfDates(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	orders := `{"items":[{"id":"i1","at":"13/02/2026"}],"total":3}` + "\n" + `{"id":"o2","at":"02/13/2026"}` + "\n"
+	got := do(t, orders, "publish", "--targets", url, "-t", "order", "--event-id-from", "id", "--timestamp-from", "at", "--keep-going")
+	require.Contains(t, got.err, "stored 1,")
 }
 
 // throughShell runs a command that needs jq, and returns its output.

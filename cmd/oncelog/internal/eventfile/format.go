@@ -40,8 +40,10 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 	}
 	// Events that were read from one log can be published to another.
 	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema(parseTime)
+	identify := checkEvent
 	if o.Payloads != nil {
 		event = o.Payloads.event
+		identify = o.Payloads.identify
 		schema = newTable(o.Payloads, w).schema()
 	}
 	asJSON := func() (eventReader, error) {
@@ -58,7 +60,7 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 			return nil, errors.New("the input is JSON, whose unfinished values are never published; leave out --whole-lines")
 		}
 		t.acceptsUnfinished = nil
-		return newJSONReader(t, event), nil
+		return newJSONReader(t, event, identify), nil
 	}
 	if beginsLikeJSON(t) {
 		return asJSON()
@@ -95,4 +97,10 @@ func beginsLikeJSON(t *text) bool {
 			return false
 		}
 	}
+}
+
+// checkEvent is the [identifier] of whole events.
+func checkEvent(object []byte) error {
+	_, err := (&wire.Decoder{Stored: true}).Event(object)
+	return err
 }

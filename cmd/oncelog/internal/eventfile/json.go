@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -26,6 +25,8 @@ type jsonReader struct {
 	values jsontext.Decoder
 	base   int64
 	event  func([]byte) (oncelog.Event, error)
+	// identify only serves to recognize a wrapper. Unlike event, it doesn't note the order of any dates.
+	identify identifier
 	// array is nil outside the brackets of an array.
 	array *jsonArray
 	// broken is set after a syntax error, until the reader has found the next event.
@@ -53,8 +54,8 @@ type brokenValue struct {
 	multiline bool
 }
 
-func newJSONReader(t *text, event func([]byte) (oncelog.Event, error)) *jsonReader {
-	j := &jsonReader{text: t, event: event}
+func newJSONReader(t *text, event func([]byte) (oncelog.Event, error), identify identifier) *jsonReader {
+	j := &jsonReader{text: t, event: event, identify: identify}
 	j.restart()
 	return j
 }
@@ -176,29 +177,15 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	if kind := value.Kind(); kind != '{' && kind != '[' && (a == nil || a.elements == 1 && a.line == line) {
 		j.broken = &brokenValue{lastLine: line}
 	}
-	return Batch{}, &LineError{line, j.wrapperAt(value, err).explain(t.cause(value, err)), true}
+	return Batch{}, &LineError{line, j.leadingWrapper().explain(t.cause(value, err)), true}
 }
 
-// wrapperAt returns the wrapper that a text begins with, if that's the input's first value, or else nil. cause is why
-// that value isn't an event.
-func (j *jsonReader) wrapperAt(text []byte, cause error) *wrapper {
+// leadingWrapper returns the current value if that's the input's first one and a wrapper, or else nil.
+func (j *jsonReader) leadingWrapper() *wrapper {
 	if j.begun || j.array != nil {
 		return nil
 	}
-	// An order is still an order if its id is wrong, or if more values follow, even if its items have ids.
-	isAlone := len(bytes.TrimSpace(j.text.held[len(text):])) == 0
-	mayWrap := errors.Is(cause, errLongEvent) || isAlone && lacksField(cause)
-	return findWrapper(text, func(element []byte) bool {
-		_, err := j.event(element)
-		return err == nil && mayWrap
-	})
-}
-
-// lacksField reports whether an error says that a payload lacks a field that a flag names, or that an event has no valid topic.
-func lacksField(err error) bool {
-	invalid, ok := errors.AsType[*oncelog.ValidationError](err)
-	isAboutTopic := func(f oncelog.FieldError) bool { return f.Pointer == "/topic" }
-	return errors.As(err, new(missingError)) || ok && slices.ContainsFunc(invalid.Fields, isAboutTopic)
+	return findWrapper(j.text.held, j.identify)
 }
 
 // syntaxError explains an error of the decoder, and notes what to skip if reading continues.
@@ -211,7 +198,7 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case errors.Is(err, errLongEvent):
-		at, err = start, j.wrapperAt(t.held, errLongEvent).explain(errLongEvent)
+		at, err = start, j.leadingWrapper().explain(errLongEvent)
 	case !isSyntax || errors.Is(err, t.err): // the source failed
 		return &LineError{t.lineAt(start), t.err, false}
 	case errors.Is(err, io.ErrUnexpectedEOF) && j.array != nil:

@@ -89,19 +89,7 @@ func (r *lineReader) warnOfWrapper() {
 		return
 	}
 	r.begun = true
-	text := bytes.TrimPrefix(r.text.held, []byte(byteOrderMark))
-	hasID := func(payload []byte) bool {
-		_, err := r.id(payload)
-		return err == nil
-	}
-	line := bytes.TrimPrefix(r.text.held[:r.text.next], []byte(byteOrderMark))
-	// Next to other members, an array only counts if --event-id-from fits its element, but not the line.
-	r.wrapper = findWrapper(text, func(element []byte) bool { return hasID(element) && !hasID(line) })
-	// In a log, the first line may only happen to look like a wrapper.
-	rest := bytes.TrimSpace(r.text.held[r.text.next:])
-	if r.wrapper != nil && jsontext.Value(line).IsValid() && len(rest) > 0 && findWrapper(rest, func([]byte) bool { return false }) == nil {
-		r.wrapper = nil
-	}
+	r.wrapper = findWrapper(bytes.TrimPrefix(r.text.held, []byte(byteOrderMark)), r.identify)
 	if r.wrapper != nil {
 		r.warnings.say("--lines doesn't split the object on line %d into its elements; %s", r.text.line, r.wrapper.advice())
 	}

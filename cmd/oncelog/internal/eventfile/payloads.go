@@ -2,6 +2,7 @@ package eventfile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -94,6 +95,15 @@ func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
 		return at, fmt.Errorf("%s %.40q %w", p.Time, value, err)
 	}
 	return at, nil
+}
+
+// identify is the [identifier] of payloads.
+func (p *Payloads) identify(payload []byte) error {
+	if len(p.IDs) == 0 {
+		return errors.New("no flag names the payload's id")
+	}
+	_, err := p.id(payload)
+	return err
 }
 
 // id returns the event_id of a payload. Several parts are joined with slashes, so a slash within a

@@ -6,22 +6,67 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/oncelog/oncelog"
 )
 
 // wrapper is an object whose purpose is to hold an array of events, such as CloudTrail's {"Records": [...]}.
 type wrapper struct{ array string }
 
-// findWrapper returns the wrapper at the beginning of a text, or nil. The text may end within the array.
-//
-// An order with its items isn't a wrapper. So the array must be the object's only member, unless isEvent accepts its
-// first element.
-func findWrapper(text []byte, isEvent func(element []byte) bool) *wrapper {
-	d := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+// identifier returns nil if an object has what identifies an event: the fields of --event-id-from, or else a whole event's.
+type identifier func(object []byte) error
+
+// findWrapper returns the wrapper that an input begins with, or nil. text is as much of the input as has arrived.
+func findWrapper(text []byte, identify identifier) *wrapper {
+	first, rest := firstWrapper(text, identify)
+	if first == nil || len(rest) == 0 {
+		return first
+	}
+	// Among other values, the first one only happens to look like a wrapper.
+	if second, _ := firstWrapper(rest, identify); second == nil || *second != *first {
+		return nil
+	}
+	return first
+}
+
+// firstWrapper returns a text's first value if that's a wrapper, and the text after it. The text may end within the value.
+func firstWrapper(text []byte, identify identifier) (_ *wrapper, rest []byte) {
+	isEvent := func(element []byte) bool { return identify(element) == nil }
+	d := newLenientDecoder(text)
+	object, err := d.ReadValue()
+	if err != nil {
+		return findArray(text, isEvent), nil
+	}
+	// An order is still an order if its id is wrong, even if its items have ids.
+	cause := identify(object)
+	if cause == nil {
+		return nil, nil
+	}
+	found := findArray(object, func(element []byte) bool { return lacksField(cause) && isEvent(element) })
+	return found, bytes.TrimSpace(text[d.InputOffset():])
+}
+
+// lacksField reports whether an error says that a payload lacks a field that a flag names, or that an event has no valid topic.
+func lacksField(err error) bool {
+	invalid, ok := errors.AsType[*oncelog.ValidationError](err)
+	isAboutTopic := func(f oncelog.FieldError) bool { return f.Pointer == "/topic" }
+	return errors.As(err, new(missingError)) || ok && slices.ContainsFunc(invalid.Fields, isAboutTopic)
+}
+
+func newLenientDecoder(text []byte) *jsontext.Decoder {
+	return jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+}
+
+// findArray looks for an array of objects in the object that a text begins with. An order with its items isn't a
+// wrapper. So the array must be the object's only member, unless isEvent accepts its first element.
+func findArray(text []byte, isEvent func(element []byte) bool) *wrapper {
+	d := newLenientDecoder(text)
 	if begin, _ := d.ReadToken(); begin.Kind() != '{' {
 		return nil
 	}

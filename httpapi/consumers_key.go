@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -25,20 +26,34 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	// A key selects a field in the same way as a group does.
 	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
 	w, isMissing := aboutGroups(s.review(ctx, groups))
-	detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because "
 	// A search for the selected events can take long, so it only checks a suspicion.
 	if isMissing && (c.Source != "" || len(c.Where) > 0) {
-		warnings, hasEvents := s.reviewSelected(ctx, c, groups)
-		// The key can't be changed later, so a likely typo counts even before the consumer has selected an event.
-		if isTypo := w.Code == oncelog.WarnDoubtful; hasEvents || !isTypo {
-			w, isMissing = aboutGroups(warnings)
-			detail += "among the events that it selects, "
-		}
+		w, isMissing = s.checkSuspicion(ctx, c, groups, w)
 	}
 	if !isMissing {
 		return nil
 	}
-	return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail + w.Detail}}
+	detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because " + w.Detail
+	return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail}}
+}
+
+// checkSuspicion reports whether a warning about all events of a consumer's topics also holds for those that it selects.
+func (s *Server) checkSuspicion(
+	ctx context.Context, c *oncelog.Consumer, groups oncelog.Aggregation, suspicion oncelog.Warning,
+) (_ oncelog.Warning, holds bool) {
+	warnings, hasEvents := s.reviewSelected(ctx, c, groups)
+	isTypo := suspicion.Code == oncelog.WarnDoubtful
+	// The key can't be changed later, so a likely typo counts even before the consumer has selected an event.
+	if !hasEvents {
+		return suspicion, isTypo
+	}
+	w, holds := aboutGroups(warnings)
+	// The first review has seen more events, so it may be the only one that can suggest a field.
+	if isTypo && w.Code != oncelog.WarnDoubtful {
+		return suspicion, holds
+	}
+	w.Detail = "among the events that it selects, " + w.Detail
+	return w, holds
 }
 
 // aboutGroups returns the first warning about an aggregation's groups.
@@ -62,16 +77,23 @@ func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a once
 		}
 		newest = r.ID
 	}
-	log := &selectedLog{log: s.cfg.Log, consumer: c, after: max(newest, selectionReach) - selectionReach}
+	recent := max(newest, selectionReach) - selectionReach
+	log := &selectedLog{log: s.cfg.Log, consumer: c, after: recent, before: newest + 1}
 	warnings := query.Review(ctx, log, a, nil)
+	// A consumer that is far behind may only select old events.
+	if !log.hasEvents && c.Done < recent {
+		log.after = c.Done
+		log.before = min(c.Done+selectionReach, recent) + 1
+		warnings = query.Review(ctx, log, a, nil)
+	}
 	return warnings, log.hasEvents
 }
 
-// selectedLog is a [query.Log] with the events after a position that a consumer selects. It knows nothing about topics.
+// selectedLog is a [query.Log] with the events between two positions that a consumer selects. It knows nothing about topics.
 type selectedLog struct {
-	log      Log
-	consumer *oncelog.Consumer
-	after    uint64
+	log           Log
+	consumer      *oncelog.Consumer
+	after, before uint64
 	// hasEvents is set once a query has found an event.
 	hasEvents bool
 }
@@ -80,6 +102,7 @@ func (l *selectedLog) Events(ctx context.Context, q oncelog.Query) iter.Seq2[onc
 	q.Source = l.consumer.Source
 	q.Where = slices.Concat(q.Where, l.consumer.Where)
 	q.After = max(q.After, l.after)
+	q.Before = min(cmp.Or(q.Before, l.before), l.before)
 	// Each event of a sample may need a long search, and one is enough if it has the key.
 	q.Limit = 1
 	return func(yield func(oncelog.Record, error) bool) {

@@ -134,4 +134,9 @@ func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 	store("bank", `{"status":"disputed"}`)
 	assert.Empty(t, warningOf("where", byWhere), "an earlier event has the key")
 	assert.Empty(t, warningOf("source", bySource), "an earlier event has the key")
+	assert.Contains(t, warningOf("mistyped", mistyped), "did you mean", "only an earlier event has the similar field")
+
+	good(t, strings.Repeat("paid\n", 100_001), "publish", "--targets="+address, "--topic=payment", "--lines")
+	backlog := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/tenant"}
+	assert.Contains(t, warningOf("backlog", backlog), "among the events that it selects")
 }

@@ -126,7 +126,7 @@ func (sc *fieldScan) begin(p *part) {
 	sc.inPart = newBlockScan(p.first, p.last, sc.search.plan.Order == oncelog.ByTimeDescending)
 	sc.inPart.long = true
 	sc.inPart.values.current = p.stretch
-	sc.lead += p.candidates.Blocks()*blockEffort + len(p.candidates)
+	sc.lead += p.candidates.Blocks() * blockEffort
 }
 
 // nextInPart returns the next block of the queue's first part, or drops that part.

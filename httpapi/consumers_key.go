@@ -37,7 +37,7 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail}}
 }
 
-// checkSuspicion reports whether a warning about all events of a consumer's topics also holds for those that it selects.
+// checkSuspicion reports whether a warning about all events of a consumer's topics also holds for the selected events.
 func (s *Server) checkSuspicion(
 	ctx context.Context, c *oncelog.Consumer, groups oncelog.Aggregation, suspicion oncelog.Warning,
 ) (_ oncelog.Warning, holds bool) {
@@ -48,7 +48,7 @@ func (s *Server) checkSuspicion(
 		return suspicion, isTypo
 	}
 	w, holds := aboutGroups(warnings)
-	// The first review has seen more events, so it may be the only one that can suggest a field.
+	// The first review has seen more events, so it can suggest a field that the second one has missed.
 	if isTypo && w.Code != oncelog.WarnDoubtful {
 		return suspicion, holds
 	}

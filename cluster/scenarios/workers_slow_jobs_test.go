@@ -173,6 +173,7 @@ func TestAllClaimsOfAWorkerShareItsPause(t *testing.T) {
 		time.Sleep(time.Second)
 		q.publish(1)
 		q.await("the refusal", func() bool { return refusedAt.Load() != nil })
+		time.Sleep(100 * time.Millisecond) // the worker may not have released the refused job yet
 		require.Len(t, q.state().Claims, 1, "job 1 is still running")
 		q.publish(20)
 		q.await("all jobs are done", func() bool { return q.state().Lag == 0 })

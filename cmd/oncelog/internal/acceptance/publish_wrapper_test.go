@@ -81,6 +81,16 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		assert.Regexp(t, "add --keep-going\n$", publish(input, byID+" --timestamp-from at").err, input)
 		assert.NotContains(t, publish(input, lines+" --event-id-from eventID").err, "jq -c '.", input)
 	}
+	assertNoAdvice := func(input string) {
+		assert.NotContains(t, publish(input, byID).err, "jq -c '.", input)
+		assert.NotContains(t, publish(input, lines+" --event-id-from eventID").err, "jq -c '.", input)
+	}
+	assertNoAdvice(failure + failure + withID)
+	assertNoAdvice(withoutID + withoutID + withID)
+	for _, flaw := range []string{"\"name\":\"M\xfcller\"}", `"user":1,"user":1}`, `"total":NaN}`, `"cut sho`} {
+		flawed := `{"eventID":"o1","items":[{"eventID":"sku1"}],` + flaw + "\n"
+		assertNoAdvice(flawed + flawed)
+	}
 	assert.NotContains(t, publish(failure+`{"status":"ok"}`+"\n", lines).err, "jq")
 	assert.NotContains(t, publish(strings.ReplaceAll(withID, ",", ",\n"), lines+" --event-id-from eventID").err, ".items[]")
 	assert.NotContains(t, publish(trail, lines+" --event-id-from /Records/0/eventID").err, "jq")

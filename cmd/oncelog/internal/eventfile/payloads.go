@@ -98,11 +98,16 @@ func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
 }
 
 // identify is the [identifier] of payloads.
-func (p *Payloads) identify(payload []byte) error {
+func (p *Payloads) identify(text []byte) error {
 	if len(p.IDs) == 0 {
 		return errors.New("no flag names the payload's id")
 	}
-	_, err := p.id(payload)
+	// In an invalid payload, such as one in Latin-1, every field would seem to be missing.
+	payload, err := wire.CompactPayload(text)
+	if err != nil {
+		return err
+	}
+	_, err = p.id(payload)
 	return err
 }
 

@@ -25,12 +25,16 @@ type identifier func(object []byte) error
 // findWrapper returns the wrapper that an input begins with, or nil. text is as much of the input as has arrived.
 func findWrapper(text []byte, identify identifier) *wrapper {
 	first, rest := firstWrapper(text, identify)
-	if first == nil || len(rest) == 0 {
-		return first
-	}
-	// Among other values, the first one only happens to look like a wrapper.
-	if second, _ := firstWrapper(rest, identify); second == nil || *second != *first {
+	if first == nil {
 		return nil
+	}
+	for len(rest) > 0 {
+		var next *wrapper
+		next, rest = firstWrapper(rest, identify)
+		// Among other values, the first one only happens to look like a wrapper.
+		if next == nil || *next != *first {
+			return nil
+		}
 	}
 	return first
 }
@@ -40,8 +44,11 @@ func firstWrapper(text []byte, identify identifier) (_ *wrapper, rest []byte) {
 	isEvent := func(element []byte) bool { return identify(element) == nil }
 	d := newLenientDecoder(text)
 	object, err := d.ReadValue()
-	if err != nil {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return findArray(text, isEvent), nil
+	}
+	if err != nil {
+		return nil, nil
 	}
 	// An order is still an order if its id is wrong, even if its items have ids.
 	cause := identify(object)

@@ -52,7 +52,7 @@ func (s *Server) checkSuspicion(
 	if isTypo && w.Code != oncelog.WarnDoubtful {
 		return suspicion, holds
 	}
-	w.Detail = "among the events that it selects, " + w.Detail
+	w.Detail = "in a sample of the events that it selects, " + w.Detail
 	return w, holds
 }
 

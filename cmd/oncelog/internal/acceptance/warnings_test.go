@@ -129,7 +129,7 @@ func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 
 	store("bank", `{"status":"disputed","dispute":"d1"}`)
 	assert.Contains(t, warningOf("mistyped", mistyped), "did you mean")
-	assert.Contains(t, warningOf("mistyped", mistyped), "among the events that it selects")
+	assert.Contains(t, warningOf("mistyped", mistyped), "in a sample of the events that it selects")
 
 	store("bank", `{"status":"disputed"}`)
 	assert.Empty(t, warningOf("where", byWhere), "an earlier event has the key")
@@ -138,5 +138,5 @@ func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 
 	good(t, strings.Repeat("paid\n", 100_001), "publish", "--targets="+address, "--topic=payment", "--lines")
 	backlog := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/tenant"}
-	assert.Contains(t, warningOf("backlog", backlog), "among the events that it selects")
+	assert.Contains(t, warningOf("backlog", backlog), "in a sample of the events that it selects")
 }

@@ -164,7 +164,10 @@ func (c *simCluster) submit(ctx context.Context, command []byte) ([]store.Outcom
 	c.submitted.Add(1)
 	c.leading.Go(func() {
 		defer c.submitted.Add(-1)
+		latency := c.latencyOf(command)
+		time.Sleep(latency)
 		outcomes, err := term.sequencer.Submit(slices.Clone(command))
+		time.Sleep(latency)
 		result <- raftfsm.BatchResult{Outcomes: outcomes, Err: err}
 	})
 	select {
@@ -175,8 +178,23 @@ func (c *simCluster) submit(ctx context.Context, command []byte) ([]store.Outcom
 	}
 }
 
+const longestLatency = time.Microsecond
+
+// latencyOf returns how long a command travels to the leader. It differs between a node's batches, so that
+// the scheduler doesn't decide their order, and the same burst always has the same results.
+func (c *simCluster) latencyOf(command []byte) time.Duration {
+	decoded, err := raftfsm.Decode(command)
+	if err != nil {
+		c.t.Error(err)
+		return 0
+	}
+	return time.Duration(decoded.Batches[0].Number%100) * longestLatency / 100
+}
+
 // groupOf returns an entry and the entries that are waiting behind it.
 func groupOf(first *simEntry, waiting chan *simEntry) (group []*simEntry, bytes int) {
+	// Otherwise, the scheduler would decide whether entries of the same instant are in one group.
+	time.Sleep(time.Nanosecond)
 	group, bytes = []*simEntry{first}, len(first.data)
 	for len(waiting) > 0 && len(group) < maxEntries {
 		next := <-waiting
@@ -223,6 +241,7 @@ func (c *simCluster) apply() {
 				results = append(results, raftfsm.BatchResult{Outcomes: c.applyBatch(b)})
 			}
 			entry.results <- results
+			time.Sleep(2 * longestLatency) // so that the next entry's replies come after these
 		}
 	}
 }

@@ -324,6 +324,26 @@ func TestAnInterruptedJobGoesBackWhileAnotherOneFinishes(t *testing.T) {
 	})
 }
 
+// A cancellation reaches related contexts one after the other, so the handler's can be first.
+func TestAJobThatSeesTheStopBeforeItsWorkerUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []error{context.Canceled, context.DeadlineExceeded} {
+		synctest.Test(t, func(t *testing.T) {
+			tm := withKeys(t, "interrupted")
+			w := tm.connect()
+			ctx, cancel := context.WithCancelCause(w.ctx)
+			defer cancel(nil)
+			require.NoError(t, w.consumer.Run(ctx, func(context.Context, client.Delivery) error {
+				time.AfterFunc(ms, func() { cancel(reason) })
+				return reason
+			}))
+			got := tm.claimAs("next", 0)
+			require.Equal(t, []uint64{1}, positions(got))
+			require.Equal(t, 1, got.Events[0].Attempt)
+		})
+	}
+}
+
 // Event 1 is done when its claim ends, and the node can no longer read it.
 func TestRetentionMayRemoveAFinishedEventOfALaneThatIsGivenBack(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

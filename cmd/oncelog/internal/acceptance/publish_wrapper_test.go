@@ -54,6 +54,8 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 		{"indented", "\ufeff" + indented, byID, cli.ExitFailed},
 		{"other members", page, byID, cli.ExitFailed},
 		{"several pages", page + page, byID, cli.ExitFailed},
+		{"many pages", strings.Repeat(page, 1000), byID, cli.ExitFailed},
+		{"a large page", `{"next":null,` + above(oncelog.MaxPayloadBytes)[1:], byID, cli.ExitFailed},
 		{"too large for a payload", above(oncelog.MaxPayloadBytes), byID, cli.ExitFailed},
 		{"too large for a request", above(oncelog.MaxBodyBytes + 16<<20), byID, cli.ExitFailed},
 		{"lines", trail + trail, lines, cli.ExitGood},

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -98,16 +100,15 @@ func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
 }
 
 // identify is the [identifier] of payloads.
-func (p *Payloads) identify(text []byte) error {
+func (p *Payloads) identify(payload []byte) error {
 	if len(p.IDs) == 0 {
 		return errors.New("no flag names the payload's id")
 	}
 	// In an invalid payload, such as one in Latin-1, every field would seem to be missing.
-	payload, err := wire.CompactPayload(text)
-	if err != nil {
-		return err
+	if !jsontext.Value(payload).IsValid() {
+		return errors.New("the payload isn't I-JSON")
 	}
-	_, err = p.id(payload)
+	_, err := p.id(payload)
 	return err
 }
 

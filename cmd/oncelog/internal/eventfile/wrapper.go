@@ -28,7 +28,7 @@ func findWrapper(text []byte, identify identifier) *wrapper {
 	if first == nil {
 		return nil
 	}
-	for len(rest) > 0 {
+	for !isIncomplete(rest) {
 		var next *wrapper
 		next, rest = firstWrapper(rest, identify)
 		// Among other values, the first one only happens to look like a wrapper.
@@ -37,6 +37,12 @@ func findWrapper(text []byte, identify identifier) *wrapper {
 		}
 	}
 	return first
+}
+
+// isIncomplete reports whether a text ends before its first value does.
+func isIncomplete(text []byte) bool {
+	err := newLenientDecoder(text).SkipValue()
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // firstWrapper returns a text's first value if that's a wrapper, and the text after it. The text may end within the value.

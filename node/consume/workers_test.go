@@ -326,20 +326,36 @@ func TestAnInterruptedJobGoesBackWhileAnotherOneFinishes(t *testing.T) {
 
 // A cancellation reaches related contexts one after the other, so the handler's can be first.
 func TestAJobThatSeesTheStopBeforeItsWorkerUsesNoAttempt(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "interrupted")
+		tm.start(func(_ context.Context, w *teamWorker, _ client.Delivery) error {
+			time.AfterFunc(ms, w.cancel)
+			return context.Canceled
+		})
+		time.Sleep(100 * ms)
+		got := tm.claimAs("next", 0)
+		require.Equal(t, []uint64{1}, positions(got))
+		require.Equal(t, 1, got.Events[0].Attempt)
+	})
+}
+
+func TestOtherFailuresDoNotWaitForAStop(t *testing.T) {
 	t.Parallel()
-	for _, reason := range []error{context.Canceled, context.DeadlineExceeded} {
+	for _, failure := range []error{
+		context.DeadlineExceeded, oncelog.GiveUp(context.Canceled), oncelog.NotTried(context.Canceled, time.Minute),
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			tm := withKeys(t, "interrupted")
-			w := tm.connect()
-			ctx, cancel := context.WithCancelCause(w.ctx)
-			defer cancel(nil)
-			require.NoError(t, w.consumer.Run(ctx, func(context.Context, client.Delivery) error {
-				time.AfterFunc(ms, func() { cancel(reason) })
-				return reason
-			}))
-			got := tm.claimAs("next", 0)
-			require.Equal(t, []uint64{1}, positions(got))
-			require.Equal(t, 1, got.Events[0].Attempt)
+			w := withKeys(t, "fails").connect()
+			var returned, reported time.Time
+			handle := func(context.Context, client.Delivery) error {
+				returned = time.Now()
+				return failure
+			}
+			require.NoError(t, w.consumer.Run(w.ctx, handle, client.OnFailure(func(client.Delivery, error) {
+				reported = time.Now()
+				w.cancel()
+			})))
+			require.Equal(t, returned, reported, failure)
 		})
 	}
 }

@@ -3,6 +3,7 @@ package nemesis
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strconv"
 	"testing"
 	"time"
@@ -66,17 +67,9 @@ func (w *wallets) requireSameMonths(t *testing.T, c *cluster.Cluster, log []once
 		}
 	}
 	for month, rest := range usage {
-		read := func(n *cluster.Node, name string) (s oncelog.Statement) {
-			require.NoError(t, c.Await(t.Context(), "the statement of "+month, func(ctx context.Context) (err error) {
-				s, err = n.Client().MeterStatement(ctx, name, oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
-				return err
-			}))
-			s.Closed = false // the month can end between two reads
-			return s
-		}
-		live := read(c.Alive()[0], history.WalletMeter.Name)
-		for _, n := range c.Alive() {
-			require.Equal(t, live, read(n, m.Name), "%s on %s", month, n)
+		live, rebuilt := sameMoment(t, c, month, m.Name)
+		for i, n := range c.Alive() {
+			require.Equal(t, live, rebuilt[i], "%s on %s", month, n)
 		}
 		for _, row := range live.Rows {
 			used, _ := strconv.Atoi(row.Used)
@@ -85,4 +78,36 @@ func (w *wallets) requireSameMonths(t *testing.T, c *cluster.Cluster, log []once
 		}
 		require.Zero(t, rest, "the usage that the statement of %s lacks", month)
 	}
+}
+
+// sameMoment returns a month's statement of the live balance, and that of another balance on each node. In the current
+// month, allowances expire even without new events. So the reads only count if the live statement is the same on all
+// nodes, both before and after them.
+func sameMoment(t *testing.T, c *cluster.Cluster, month, other string) (live oncelog.Statement, others []oncelog.Statement) {
+	t.Helper()
+	require.NoError(t, c.Await(t.Context(), "the statements of "+month, func(ctx context.Context) error {
+		var lives []oncelog.Statement
+		others = nil
+		for _, n := range c.Alive() {
+			var read [3]oncelog.Statement
+			for i, name := range []string{history.WalletMeter.Name, other, history.WalletMeter.Name} {
+				s, err := n.Client().MeterStatement(ctx, name, oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
+				if err != nil {
+					return err
+				}
+				s.Closed = false // the month can end between two reads
+				read[i] = s
+			}
+			lives = append(lives, read[0], read[2])
+			others = append(others, read[1])
+		}
+		live = lives[0]
+		for _, s := range lives {
+			if !reflect.DeepEqual(live, s) {
+				return fmt.Errorf("the live balance has the statements %v and %v", live, s)
+			}
+		}
+		return nil
+	}))
+	return live, others
 }

@@ -85,7 +85,7 @@ func findInSection(t *testing.T, document, heading, pattern string) (found []str
 // A request is in progress during each step, and the customer can never spend more than their credit.
 func TestTheManualMovesABalanceWithoutAPause(t *testing.T) {
 	t.Parallel()
-	steps := findInSection(t, "docs/upgrading.md", "Move a balance to the new rule", "`oncelog ([^`]*)`")
+	steps := findInSection(t, "CHANGELOG.md", "Move a balance to the new rule", "`oncelog ([^`]*)`")
 	require.Len(t, steps, 5)
 	list, create, showOld, showNew, remove := steps[0], steps[1], steps[2], steps[3], steps[4]
 	const usage = ` -t usage --timestamp 2026-01-01 {"customer":"acme","usd":10}`

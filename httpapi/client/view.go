@@ -56,8 +56,8 @@ type View[S any] struct {
 // has [OnWarning].
 //
 // A view has these limits:
-//   - Any erasure rebuilds every view, whatever its topics are. That takes 1 to 2 µs per event. While erasures come
-//     faster than that, a Read whose deadline is too short for the whole rebuild never succeeds.
+//   - Any erasure rebuilds every view, whatever its topics are. That takes as long as the first load, including
+//     apply. While erasures come faster than that, a Read whose deadline is too short for the whole rebuild never succeeds.
 //   - Erased events stay in the view's memory until its next Read.
 //   - The state keeps events that retention removes later, so a view that started earlier can show more.
 func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.Record)) *View[S] {

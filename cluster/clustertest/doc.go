@@ -11,6 +11,8 @@
 //	c.Heal()
 //	c.LoseNextReply()
 //
+// The example of [Start], in example_test.go, tests a function that must survive a lost reply and a crash.
+//
 // Each cluster has its own directory and loopback ports, so tests can use t.Parallel. One test binary can
 // run about 60 clusters of three nodes at the same time.
 //

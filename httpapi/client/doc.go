@@ -11,6 +11,7 @@
 // These are the methods that most programs need:
 //
 //   - [Client.Publish] stores an event once, however often you publish it.
+//   - [Client.Hold] reserves an amount under a limit before you do the work.
 //   - [Client.Events] reads the events that match a query.
 //   - [Client.Follow] reads them, and then waits for new ones.
 //   - [NewView] keeps a state in memory that is computed from them, and is current at each read.
@@ -63,5 +64,6 @@
 //
 // # Examples
 //
-// The module's folder docs/examples/client has examples of publishing, reading and workers.
+// [Client.Publish], [Client.Hold], [Consumer.Run] and [NewView] each have an example in this package's
+// example_test.go. The module's folder docs/examples/client has more, which start their own nodes.
 package client

@@ -136,6 +136,26 @@ func build() (path string, err error) {
 	return path, nil
 }
 
+// Root returns the absolute path of the repository, however deep the test's package is in it.
+func Root(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for {
+		// A go.mod wouldn't show the root, because some tests are in nested modules.
+		if _, err := os.Stat(filepath.Join(dir, "cmd", "oncelog", "main.go")); err == nil {
+			return dir
+		}
+		parent := filepath.Dir(dir)
+		if parent == dir {
+			t.Fatal("the test doesn't run inside the repository")
+		}
+		dir = parent
+	}
+}
+
 // Main runs a package's tests and then removes the program.
 type Main struct{ M *testing.M }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -184,10 +185,10 @@ func Secrets(t *testing.T, c *cluster.Cluster) security.Secrets {
 	return secrets
 }
 
-// block returns the group of a pattern in the manual, as seen by the tests of a package directly below cluster.
+// block returns the group of a pattern in the manual.
 func block(t *testing.T, pattern string) string {
 	t.Helper()
-	manual, err := os.ReadFile("../../docs/operations.md")
+	manual, err := os.ReadFile(filepath.Join(nodetest.Root(t), "docs", "operations.md"))
 	require.NoError(t, err)
 	found := regexp.MustCompile(pattern).FindSubmatch(manual)
 	require.NotNil(t, found, pattern)

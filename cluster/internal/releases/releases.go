@@ -3,7 +3,6 @@
 package releases
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -61,9 +60,6 @@ func Nightly(t *testing.T) {
 	}
 }
 
-// root is the repository's root, as seen by the tests of a package directly below cluster.
-const root = "../.."
-
 // building makes a test wait for a build that another test has started, instead of repeating it.
 var building sync.Mutex
 
@@ -77,8 +73,7 @@ func (r Release) Build(t testing.TB) string {
 	}
 	building.Lock()
 	defer building.Unlock()
-	program, err := filepath.Abs(filepath.Join(root, "bin", "releases", r.Commit))
-	require.NoError(t, err)
+	program := filepath.Join(nodetest.Root(t), "bin", "releases", r.Commit)
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}
@@ -99,8 +94,8 @@ func (r Release) Build(t testing.TB) string {
 func (r Release) CheckOut(t testing.TB) string {
 	t.Helper()
 	archive := filepath.Join(t.TempDir(), "source.tar")
-	if _, missing := git(t.Context(), "archive", "--output", archive, r.Commit); missing != nil {
-		if shallow, err := git(t.Context(), "rev-parse", "--is-shallow-repository"); err == nil && shallow == "false" {
+	if _, missing := git(t, "archive", "--output", archive, r.Commit); missing != nil {
+		if shallow, err := git(t, "rev-parse", "--is-shallow-repository"); err == nil && shallow == "false" {
 			require.NoError(t, missing)
 		}
 		t.Skipf(`needs an earlier version from a complete git clone ("git fetch --unshallow"): %v`, missing)
@@ -112,8 +107,9 @@ func (r Release) CheckOut(t testing.TB) string {
 }
 
 // git runs git in this repository and returns its output. The error includes git's message.
-func git(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", root}, args...)...).Output()
+func git(t testing.TB, args ...string) (string, error) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "git", append([]string{"-C", nodetest.Root(t)}, args...)...).Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("git %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
 	}

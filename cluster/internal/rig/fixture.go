@@ -8,15 +8,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/node"
 )
 
 // NodeWithExpiredKeys starts a node from a fixture, because keys take over a minute to expire, and returns its URL. In the
-// topic "lines", one key is left, and the horizon is 2026-03-31T21:00:00Z. Only a package directly below cluster can call it.
+// topic "lines", one key is left, and the horizon is 2026-03-31T21:00:00Z.
 func NodeWithExpiredKeys(t *testing.T) string {
 	t.Helper()
 	const name, free = "format-9", "127.0.0.1:0"
-	archive, err := zip.OpenReader("../../node/testdata/" + name + ".zip")
+	archive, err := zip.OpenReader(filepath.Join(nodetest.Root(t), "node", "testdata", name+".zip"))
 	require.NoError(t, err)
 	dir := filepath.Join(t.TempDir(), name)
 	require.NoError(t, os.CopyFS(dir, archive))

@@ -73,7 +73,7 @@ test: export RAPID_CHECKS ?= $(if $(CI),100,10)
 test: TESTED = $(filter-out %/browsertest,$(shell go list ./...))
 test: ## the quick and the slow tests
 	@echo "Building the tests. The first build takes a few minutes."
-	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./raftfsm/store ./httpapi $(TESTED)
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/e2e/scenarios ./node ./cmd/oncelog/internal/acceptance ./raftfsm/store ./httpapi $(TESTED)
 
 .PHONY: test-one
 test-one: ## the tests of PKG that match ONLY, with the flags of "make test"; LONG=1 includes long tests
@@ -149,11 +149,11 @@ test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6
 test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays|TestSustainedLoadIsMeasured
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
-		-skip '^($(ALONE))$$' ./cluster/scenarios ./cluster/page ./cluster/packages ./cmd/oncelog/internal/acceptance ./node \
+		-skip '^($(ALONE))$$' ./cluster/e2e/scenarios ./cluster/e2e/page ./cluster/e2e/interop/packages ./cmd/oncelog/internal/acceptance ./node \
 		$(sort $(dir $(FILES)))
 	@TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 1 -parallel 1 -run '^($(ALONE))$$' \
 		$(sort $(dir $(shell grep -lE '^func ($(ALONE))\>' $(FILES))))
-	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
+	@for language in python node; do cluster/e2e/interop/packages/find $$language >/dev/null || true; done
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
@@ -165,7 +165,7 @@ IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/o
 CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
 	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
 # The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/nemesis $(CONCURRENT)
+RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/e2e/nemesis $(CONCURRENT)
 # By default, the detector maps new shadow memory for each large allocation, which doubles the page faults.
 RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
@@ -211,7 +211,7 @@ SIMULATE = set -o pipefail; ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$$(LC_ALL=C awk
 simulate simulate-bugs: export TMPDIR ?= $(FAST_TMPDIR)
 simulate: ## whole clusters with random faults on virtual time, on all cores for MINUTES (5); one seed again with SEED=301 MINUTES=0
 	@[[ '$(MINUTES)' =~ ^[0-9]*\.?[0-9]+$$ ]] || { echo 'MINUTES=$(MINUTES): must be a number, such as 5 or 0.5' >&2; exit 2; }
-	@$(call SIMULATE,TestSimulation,./cluster/nemesis,0.8)
+	@$(call SIMULATE,TestSimulation,./cluster/e2e/nemesis,0.8)
 	@$(call SIMULATE,TestSimulatedDisks,./node,0.2)
 
 simulate-bugs: ## plant one bug after another, and see how soon the simulations find it; some with ONLY=holds
@@ -219,11 +219,11 @@ simulate-bugs: ## plant one bug after another, and see how soon the simulations 
 
 .PHONY: chaos
 chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk, next to the last release with MIXED=1
-	ONCELOG_MIXED=$(MIXED) ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
+	ONCELOG_MIXED=$(MIXED) ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
 
 .PHONY: faults
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
-	$(GO_TEST) -tags long,$(INVARIANTS) -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./cluster/scenarios ./cluster/nemesis ./cluster/internal/... ./gossip ./node/... ./raftfsm/...
+	$(GO_TEST) -tags long,$(INVARIANTS) -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./cluster/e2e/scenarios ./cluster/e2e/nemesis ./cluster/internal/... ./gossip ./node/... ./raftfsm/...
 
 MINIO ?= bin/minio
 bin/minio:
@@ -239,27 +239,27 @@ minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, con
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
-	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
+	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
 .PHONY: packages-earlier
 packages-earlier: ## the scenarios and examples of 0.4.0 to 0.12.0 with today's packages; some with ONLY=Hold
-	cluster/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
-	cluster/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
-	cluster/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
-	cluster/packages/earlier c145eb6a29bf646a5098e3b37b01d3b0b89aa91e -run '$(ONLY)'
-	cluster/packages/earlier 24d622b116ef46337777ffce0e7efc7977d5e1b2 -run '$(ONLY)'
-	cluster/packages/earlier 53b1083414478c5612f84405dcfb56cbc4cbbdc3 -run '$(ONLY)'
-	cluster/packages/earlier b57fce598dcc64f28da18b751ebbed469f2ba7e6 -run '$(ONLY)'
-	cluster/packages/earlier 01d8ed759e5b4965a8351c8ef1842378de1d1399 -run '$(ONLY)'
-	cluster/packages/earlier 091605f216335f79860c97ff52b769d8babe3320 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier c145eb6a29bf646a5098e3b37b01d3b0b89aa91e -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 24d622b116ef46337777ffce0e7efc7977d5e1b2 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 53b1083414478c5612f84405dcfb56cbc4cbbdc3 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier b57fce598dcc64f28da18b751ebbed469f2ba7e6 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 01d8ed759e5b4965a8351c8ef1842378de1d1399 -run '$(ONLY)'
+	cluster/e2e/interop/packages/earlier 091605f216335f79860c97ff52b769d8babe3320 -run '$(ONLY)'
 
 .PHONY: uploads
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
-	ONCELOG_UPLOADS=all $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
+	ONCELOG_UPLOADS=all $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/interop/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
 .PHONY: senders
 senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.8.0 tries that version
-	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
+	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
 # A test's own errors start with a file name, so only this false failure matches the whole line.
@@ -303,7 +303,7 @@ newest-libraries: ## build with the newest hashicorp/raft and memberlist
 
 .PHONY: packages-lint
 packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
-	cluster/packages/lint
+	cluster/e2e/interop/packages/lint
 
 .PHONY: modules-check modules-build modules-test modules-lint
 modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
@@ -333,25 +333,25 @@ tidy-check: ## fail if go.mod or go.sum are not tidy
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster/scenarios -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
+		go test -tags long ./cluster/e2e/scenarios -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: bench-go
-bench-go: ## the Go benchmarks outside of cluster/benchmarks, BENCHTIME each (1s)
+bench-go: ## the Go benchmarks outside of cluster/e2e/benchmarks, BENCHTIME each (1s)
 	go test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) ./...
 
 .PHONY: large
 large: ## fill one node with EVENTS (20 million), and compare it with a young log; KEEP=directory continues a log, RETAIN=2GB removes old events
 	ONCELOG_EVENTS=$(EVENTS) ONCELOG_LARGE_DIR=$(abspath $(KEEP)) ONCELOG_RETAIN=$(RETAIN) \
-		go test -tags long ./cluster/benchmarks -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
+		go test -tags long ./cluster/e2e/benchmarks -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
 
 .PHONY: keys
 keys: ## one node with KEYS (20 million) keys in a Docker container with 1 GiB, under load for LOAD (60) seconds; MIB=4 sets its key cache
 	ONCELOG_KEYS=$(KEYS) ONCELOG_LOAD_SECONDS=$(LOAD) ONCELOG_KEYS_MIB=$(MIB) \
-		go test -vet=off -tags long ./cluster/benchmarks -run '^$$' -bench '^BenchmarkManyKeys$$' -benchtime 1x -v -timeout 0
+		go test -vet=off -tags long ./cluster/e2e/benchmarks -run '^$$' -bench '^BenchmarkManyKeys$$' -benchtime 1x -v -timeout 0
 
 .PHONY: copy
 copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, and under load; some with ONLY=Faults
-	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster/benchmarks -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
+	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster/e2e/benchmarks -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
 
 .PHONY: compare
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"

@@ -3,11 +3,11 @@ updates:
   - package-ecosystem: gomod
     directories:
       - /
-      - /cluster/cloudevents
       - /cluster/deploy/kubernetes
-      - /cluster/duckdb
-      - /cluster/openapi
-      - /cluster/shippers
+      - /cluster/e2e/interop/cloudevents
+      - /cluster/e2e/interop/duckdb
+      - /cluster/e2e/interop/openapi
+      - /cluster/e2e/interop/shippers
       - /loadgen/compare
     schedule:
       interval: monthly

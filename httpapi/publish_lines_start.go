@@ -20,7 +20,7 @@ const (
 
 // earlyStart has all rules for when the results of lines start before the end of the body. A live sender needs
 // that. But proxies such as nginx and Caddy then cut the body off, and its sender sees a 200. So in doubt, the
-// results wait. The table in cluster/senders lists what each kind of sender needs.
+// results wait. The table in cluster/e2e/senders lists what each kind of sender needs.
 //
 // The lineReader's goroutine calls read, and the handler's goroutine calls decoded and throttled.
 type earlyStart struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// settledLog takes every event for the retry of a settlement. cluster/packages tests real holds.
+// settledLog takes every event for the retry of a settlement. cluster/e2e/interop/packages tests real holds.
 type settledLog struct{ watchedLog }
 
 func (*settledLog) FindSettlements(_ context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {

@@ -82,7 +82,7 @@ func (q *question) ask(b *testing.B, r *Runner) {
 	}))
 }
 
-// BenchmarkColumns is for profiles. The module cluster/duckdb compares the same questions with DuckDB.
+// BenchmarkColumns is for profiles. The module cluster/e2e/interop/duckdb compares the same questions with DuckDB.
 func BenchmarkColumns(b *testing.B) {
 	r := callsRunner(b, *benchEvents, 1000)
 	for _, q := range questions() {

@@ -24,7 +24,7 @@ import (
 
 // BenchmarkGrowKeys adds ONCELOG_KEYS random keys to the only topic of the store in ONCELOG_GROWN_STORE, as if their
 // events had been published, and retention had then removed all events. It spreads the store's own keys evenly over the
-// levels. BenchmarkManyKeys in cluster/benchmarks runs it, and reads its output.
+// levels. BenchmarkManyKeys in cluster/e2e/benchmarks runs it, and reads its output.
 func BenchmarkGrowKeys(b *testing.B) {
 	dir := os.Getenv("ONCELOG_GROWN_STORE")
 	if dir == "" {

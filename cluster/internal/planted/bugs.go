@@ -44,5 +44,5 @@ func (b bug) simulation() (test, dir string) {
 	if b.NeedsDisks {
 		return "TestSimulatedDisks", "./node"
 	}
-	return "TestSimulation", "./cluster/nemesis"
+	return "TestSimulation", "./cluster/e2e/nemesis"
 }

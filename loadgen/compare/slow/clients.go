@@ -29,7 +29,7 @@ type language struct {
 
 var languages = []language{
 	{"go", []string{"/proc/self/exe", goClientCommand}},
-	{"python", []string{"sh", "-c", `exec "$(cluster/packages/find python)" loadgen/compare/slow/client.py "$@"`, "sh"}},
+	{"python", []string{"sh", "-c", `exec "$(cluster/e2e/interop/packages/find python)" loadgen/compare/slow/client.py "$@"`, "sh"}},
 	{"typescript", []string{"node", "loadgen/compare/slow/client.mjs"}},
 }
 

@@ -1,0 +1,190 @@
+//go:build long
+
+package scenarios
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/releases"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/place"
+)
+
+// The commands of docs/notices.md send one notice at 80% and one for a low balance to a webhook, although the leader dies
+// in between. A restore has the same notices. Version 0.8.0 can use that log as a client, but not as a node.
+func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
+	t.Parallel()
+	this, backups, ctx := nodetest.Program(t), t.TempDir(), t.Context()
+	c := rig.New(t, this, cluster.Options{})
+	for _, n := range c.Nodes() {
+		rig.Spec(n).BackupTo, rig.Spec(n).BackupEvery = place.Directory(backups), 200*time.Millisecond
+	}
+	require.NoError(t, c.Start(ctx))
+
+	user := newNoticeUser(t, c, this)
+	for _, start := range []string{"meter create", "meter thresholds", "publish --topic grant", "publish --topic usage"} {
+		user.run(user.fromGuide(start))
+	}
+	stopWorker := user.startWorker()
+	require.Contains(t, user.onlyDeliveryThrough(3), `"reached":{"percent":"80"}`)
+	require.NoError(t, rig.Leader(t, c).Kill())
+	for _, id := range []string{"crosses", "crosses", "beyond"} {
+		user.run(`publish --topic usage '{"customer": "acme", "usd": 1.5}' --event-id ` + id)
+	}
+	require.Contains(t, user.onlyDeliveryThrough(5), `"reached":{"balance":"2"}`)
+	stopWorker()
+	require.Empty(t, user.deliveries)
+	require.NoError(t, c.Start(ctx))
+	require.NoError(t, c.Check(ctx))
+	require.Len(t, recordsOf(t, c.Nodes()[0]), 6)
+
+	restored := replaceWithItsBackup(t, c, backups)
+	t.Run("the version before thresholds", func(t *testing.T) {
+		earlier := releases.BeforeThresholds.Build(t)
+		useNoticesWith(t, restored, earlier)
+		requireRefusedUnchanged(t, restored, earlier)
+	})
+}
+
+// replaceWithItsBackup kills a cluster, and restores one node, which must have the same digest and events.
+func replaceWithItsBackup(t *testing.T, c *cluster.Cluster, backups string) *cluster.Cluster {
+	t.Helper()
+	program, dir, events := nodetest.Program(t), t.TempDir(), recordsOf(t, c.Nodes()[0])
+	stats, err := c.Nodes()[0].Client().Stats(t.Context(), oncelog.Linearizable)
+	require.NoError(t, err)
+	awaitBackup(t, c, "the last entry to be copied", func(b *oncelog.BackupStatus) bool { return b.CopiedEntry >= stats.AppliedIndex })
+	require.NoError(t, c.Kill())
+	got := restoreWith(t, program, backups, filepath.Join(dir, "n1"), "--until-entry", fmt.Sprint(stats.AppliedIndex))
+	require.Equal(t, stats.Digest, got.Digest)
+	restored := rig.Start(t, program, cluster.Options{Nodes: 1, Dir: dir})
+	require.Equal(t, events, recordsOf(t, restored.Nodes()[0]))
+	return restored
+}
+
+// useNoticesWith causes and receives a third notice, with a program that doesn't know thresholds.
+func useNoticesWith(t *testing.T, c *cluster.Cluster, program string) {
+	t.Helper()
+	user := newNoticeUser(t, c, program)
+	user.run(user.fromGuide("meter create")) // must leave the thresholds alone
+	require.Regexp(t, `wallet +ready`, user.run("meter"))
+	require.Regexp(t, `acme +3 +19.5 +0.5`, user.run("meter show wallet"))
+	user.run(`publish --topic grant '{"customer": "acme", "usd": 5, "expires": "never"}'`)
+	user.run(`publish --topic usage --limit wallet=0 '{"customer": "acme", "usd": 5}'`)
+	require.Equal(t, 3, strings.Count(user.run("events --topic billing --output json"), `"notice":`))
+	stopWorker := user.startWorker()
+	defer stopWorker()
+	require.Contains(t, user.onlyDeliveryThrough(9), `"cause":8`)
+}
+
+// requireRefusedUnchanged requires that a program can't run a single node, and leaves its data as it is.
+func requireRefusedUnchanged(t *testing.T, c *cluster.Cluster, program string) {
+	t.Helper()
+	n := c.Nodes()[0]
+	require.NoError(t, c.Stop(t.Context()))
+	before := hashesOfFiles(t, n.Dir())
+	ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
+	defer cancel()
+	said, err := exec.CommandContext(ctx, program, "serve", "--name", n.Name(), "--data-dir", n.Dir(),
+		"--http-addr", n.Addresses().HTTP, "--raft-addr", n.Addresses().Raft, "--gossip-addr", n.Addresses().Gossip).CombinedOutput()
+	t.Logf("%s", said)
+	require.Error(t, err)
+	require.Contains(t, string(said), "version 13; this program knows 3 to 10")
+	require.Equal(t, before, hashesOfFiles(t, n.Dir()))
+}
+
+func hashesOfFiles(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	hashes := make(map[string]string)
+	require.NoError(t, rig.WalkFiles(dir, func(path string, _ fs.DirEntry) error {
+		data, err := os.ReadFile(path)
+		hashes[path] = fmt.Sprintf("%x", sha256.Sum256(data))
+		return err
+	}))
+	delete(hashes, filepath.Join(dir, datadir.IdentityFile)) // it counts each start
+	return hashes
+}
+
+// noticeUser follows docs/notices.md with one program.
+type noticeUser struct {
+	t            *testing.T
+	cluster      *cluster.Cluster
+	program, dir string
+	// deliveries has the bodies that the webhook has received.
+	deliveries chan string
+}
+
+func newNoticeUser(t *testing.T, c *cluster.Cluster, program string) *noticeUser {
+	return &noticeUser{t: t, cluster: c, program: program, dir: t.TempDir(), deliveries: make(chan string, 100)}
+}
+
+// fromGuide returns the arguments of the guide's first command that starts with some words.
+func (u *noticeUser) fromGuide(start string) string {
+	page, err := os.ReadFile("../../../docs/notices.md")
+	require.NoError(u.t, err)
+	found := regexp.MustCompile(`oncelog (` + start + ` .*)`).FindSubmatch(page)
+	require.NotNil(u.t, found, start)
+	return string(found[1])
+}
+
+func (u *noticeUser) command(arguments string) *exec.Cmd {
+	cmd := exec.CommandContext(u.t.Context(), "sh", "-c", `exec "$0" `+arguments+" --timeout 1m", u.program)
+	cmd.Dir, cmd.Env = u.dir, append(os.Environ(), "ONCELOG_TARGETS="+strings.Join(u.cluster.Targets(), ","))
+	return cmd
+}
+
+func (u *noticeUser) run(arguments string) string {
+	said, err := u.command(arguments).CombinedOutput()
+	require.NoError(u.t, err, "oncelog %s\n%s", arguments, said)
+	return string(said)
+}
+
+// startWorker starts the guide's worker, and its receiver.
+func (u *noticeUser) startWorker() (stop func()) {
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		u.deliveries <- string(body)
+	}))
+	u.t.Cleanup(receiver.Close)
+	require.NoError(u.t, os.WriteFile(filepath.Join(u.dir, "hook.key"), []byte(webhookSecret), 0o600))
+	worker := u.command(strings.Replace(u.fromGuide("consume"), "https://example.com", receiver.URL, 1))
+	require.Contains(u.t, worker.String(), receiver.URL)
+	worker.Stderr = u.t.Output()
+	require.NoError(u.t, worker.Start())
+	u.t.Cleanup(func() { _ = worker.Wait() }) // after a failure, the test's context has killed it
+	return func() { require.NoError(u.t, errors.Join(worker.Process.Signal(os.Interrupt), worker.Wait())) }
+}
+
+// onlyDeliveryThrough waits until the worker has acknowledged a position, and returns the one new delivery.
+func (u *noticeUser) onlyDeliveryThrough(position uint64) string {
+	require.NoError(u.t, u.cluster.Await(u.t.Context(), "the worker's ack", func(ctx context.Context) error {
+		state, err := u.cluster.Alive()[0].Client().ConsumerState(ctx, "warnings")
+		if err == nil && state.Done < position {
+			return fmt.Errorf("done through %d", state.Done)
+		}
+		return err
+	}))
+	require.Len(u.t, u.deliveries, 1)
+	body := <-u.deliveries
+	u.t.Log(body)
+	return body
+}

@@ -109,7 +109,7 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	table := pgx.Identifier{s.table[0], checkpointsTable}
 	exists := false
 	err := s.transact(ctx, readCommitted, func() (err error) {
-		_, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}})
+		_, exists, err = s.findOrLock(ctx, TableNamed(table))
 		if err != nil {
 			return err
 		}
@@ -118,11 +118,11 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err = firstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		_, err = FirstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
 		if err != nil {
 			return err
 		}
-		_, err = firstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
+		_, err = FirstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
 		return err
 	})
 	if _, isOutage := errors.AsType[outage](err); isOutage || err != nil && MayPass(err) {
@@ -134,7 +134,7 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	}
 	s.stored = table
 	if !exists {
-		s.Say("created the table %s", tableText(table))
+		s.Say("created the table %s", TableText(table))
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (s *Sink) warnOfNoCheckpoints(ctx context.Context, table pgx.Identifier, re
 		return nil
 	}
 	return s.transact(ctx, "", func() error {
-		role, err := firstRow(ctx, s.conn, "SELECT quote_ident(current_user)")
+		role, err := FirstRow(ctx, s.conn, "SELECT quote_ident(current_user)")
 		if err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (s *Sink) Checkpoint(ctx context.Context) (err error) {
 	c, err := s.readCheckpoint(ctx)
 	if err != nil {
 		s.reset()
-		return explain("", err)
+		return Explain("", err)
 	}
 	position, err := s.consumer.Position(ctx)
 	if err != nil {
@@ -202,7 +202,7 @@ func (s *Sink) Checkpoint(ctx context.Context) (err error) {
 	if err = s.writeCheckpoint(ctx, position, c.current); err != nil {
 		s.reset()
 	}
-	return explain("", err)
+	return Explain("", err)
 }
 
 // rewind moves the consumer back if the database went back, and returns the consumer's position.
@@ -245,7 +245,7 @@ func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 			return err
 		}
 		sql := forTable(readCheckpoint, s.stored)
-		row, err := firstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
+		row, err := FirstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
 		if err != nil {
 			return err
 		}
@@ -266,7 +266,7 @@ func (s *Sink) lacksWitness(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	// A missing table must not be an error, or an idle worker would create it during a migration.
-	if table, err := firstRow(ctx, s.conn, "SELECT to_regclass($1)", s.table.Sanitize()); err != nil || table[0] == "" {
+	if table, err := FirstRow(ctx, s.conn, "SELECT to_regclass($1)", s.table.Sanitize()); err != nil || table[0] == "" {
 		return true, err
 	}
 	tags, err := s.run(ctx, s.find, *s.witness)
@@ -287,7 +287,7 @@ func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline st
 		}
 		sql := forTable(writeCheckpoint, s.stored)
 		after := strconv.FormatUint(position, 10)
-		row, err := firstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), after, timeline)
+		row, err := FirstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), after, timeline)
 		if row != nil {
 			s.createdAt = row[0]
 		}

@@ -24,7 +24,7 @@ func (s *Sink) checkCopy(ctx context.Context) error {
 	for i, c := range columns {
 		typed[i] = fmt.Sprint(c.name, " ", c.oid)
 	}
-	plain, err := firstRow(ctx, s.conn, `SELECT oid FROM pg_class c
+	plain, err := FirstRow(ctx, s.conn, `SELECT oid FROM pg_class c
 		WHERE oid = $1::regclass AND relkind = 'r' AND NOT (relhastriggers OR relhasrules OR relrowsecurity)
 		AND string_to_array($2, ',') <@ ARRAY(SELECT attname || ' ' || atttypid
 			FROM pg_attribute WHERE attrelid = c.oid AND attidentity = '')`,

@@ -104,9 +104,11 @@ const (
 	lockTimeout       = "55P03"
 )
 
+// ErrReadOnly means that the server is a replica, for example during a failover.
+var ErrReadOnly = errors.New("the server is read-only")
+
 var (
 	errNoRows       = errors.New("the statement has changed no row; if that is fine, add --allow-no-rows")
-	errReadOnly     = errors.New("the server is read-only")
 	errUnreplicated = errors.New("a commit stopped waiting for the synchronous replica")
 )
 
@@ -114,7 +116,7 @@ var (
 func causeOf(err error) cause {
 	// With several hosts, one may be down while another one isn't promoted yet.
 	notPrimaryYet := []error{
-		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, errReadOnly, errUnreplicated, ErrMoved,
+		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, ErrReadOnly, errUnreplicated, ErrMoved,
 	}
 	for _, passing := range notPrimaryYet {
 		if errors.Is(err, passing) {
@@ -170,6 +172,9 @@ func MayPass(err error) bool {
 	return c == theServer || c == probablyTheEvent
 }
 
+// IsForbidden reports whether an error means that the role lacks a privilege.
+func IsForbidden(err error) bool { return codeOf(err) == noPermission }
+
 func isUnknownHost(err error) bool {
 	failed, ok := errors.AsType[*net.DNSError](err)
 	return ok && failed.IsNotFound
@@ -191,8 +196,8 @@ type explained struct {
 	error
 }
 
-// explain returns an error that shows PostgreSQL's message, or nil if err is nil.
-func explain(what string, err error) error {
+// Explain returns an error that shows PostgreSQL's message, or nil if err is nil.
+func Explain(what string, err error) error {
 	if err == nil {
 		return nil
 	}

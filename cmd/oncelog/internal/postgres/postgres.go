@@ -1,4 +1,5 @@
-// Package postgres writes events into PostgreSQL, each exactly once.
+// Package postgres writes events into PostgreSQL, each exactly once. Package outbox shares its
+// connections, names of tables and errors.
 //
 // Invariants:
 //   - An event's effect and the row that records the effect commit in one transaction.

@@ -56,7 +56,7 @@ const readCommitted = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;"
 func (s *Sink) Prepare(ctx context.Context) error {
 	err := s.prepare(ctx)
 	s.prepared = err == nil
-	return explain("", err)
+	return Explain("", err)
 }
 
 func (s *Sink) prepare(ctx context.Context) error {
@@ -73,10 +73,10 @@ func (s *Sink) prepare(ctx context.Context) error {
 		return err
 	}
 	if created {
-		s.Say("created the table %s", tableText(s.table))
+		s.Say("created the table %s", TableText(s.table))
 	}
 	if s.effect != nil {
-		err = s.check(ctx, s.effect, func(err error) error { return explain("the statement", err) })
+		err = s.check(ctx, s.effect, func(err error) error { return Explain("the statement", err) })
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func (s *Sink) prepareEvents(ctx context.Context) (created bool, err error) {
 }
 
 func (s *Sink) prepareEffects(ctx context.Context) (created bool, err error) {
-	table, exists, err := s.findOrLock(ctx, Table{[]pgx.Identifier{{effectsTable}}})
+	table, exists, err := s.findOrLock(ctx, TableNamed(pgx.Identifier{effectsTable}))
 	if err != nil {
 		return false, err
 	}
@@ -127,7 +127,7 @@ func (s *Sink) prepareEffects(ctx context.Context) (created bool, err error) {
 // checkNoOtherEffects returns an error if the records of effects are in a schema that the role
 // doesn't search. With a second table, each effect could happen once for each table.
 func (s *Sink) checkNoOtherEffects(ctx context.Context) error {
-	other, err := firstRow(ctx, s.conn, `SELECT relnamespace::regnamespace, quote_ident(current_user),
+	other, err := FirstRow(ctx, s.conn, `SELECT relnamespace::regnamespace, quote_ident(current_user),
 			concat_ws(', ', nullif(nullif(current_setting('search_path'), ''), '""'), relnamespace::regnamespace)
 		FROM pg_class WHERE relname = $1 AND relpersistence <> 't' ORDER BY oid LIMIT 1`, effectsTable)
 	if other == nil {
@@ -159,9 +159,9 @@ func (s *Sink) findOrLock(ctx context.Context, t Table) (table pgx.Identifier, e
 // create creates a table, and returns its name with its schema.
 func (s *Sink) create(ctx context.Context, table pgx.Identifier, sql string) (pgx.Identifier, error) {
 	if err := s.exec(ctx, forTable(sql, table)); err != nil {
-		return nil, explain("create the table "+tableText(table), err)
+		return nil, Explain("create the table "+TableText(table), err)
 	}
-	table, _, err := Table{[]pgx.Identifier{table}}.Find(ctx, s.conn)
+	table, _, err := TableNamed(table).Find(ctx, s.conn)
 	return table, err
 }
 
@@ -179,17 +179,17 @@ func (s *Sink) use(table pgx.Identifier, record, find string) (err error) {
 
 // checkRecord checks that the sink's table has the right columns, and a unique index on its key.
 func (s *Sink) checkRecord(ctx context.Context) error {
-	what := "the table " + tableText(s.table)
+	what := "the table " + TableText(s.table)
 	err := s.check(ctx, s.record, func(err error) error {
 		if codeOf(err) == noColumn {
-			return explain(what+": it needs the columns "+strings.Join(namesOf(s.record.parameters), ", "), err)
+			return Explain(what+": it needs the columns "+strings.Join(namesOf(s.record.parameters), ", "), err)
 		}
-		return explain(what, err)
+		return Explain(what, err)
 	})
 	if codeOf(err) != noUniqueIndex {
 		return err
 	}
-	return s.transact(ctx, "", func() error { return explain(what, s.adviseIndex(ctx)) })
+	return s.transact(ctx, "", func() error { return Explain(what, s.adviseIndex(ctx)) })
 }
 
 // adviseIndex returns the error for a table without a unique index on its key.
@@ -199,7 +199,7 @@ func (s *Sink) adviseIndex(ctx context.Context) error {
 		key = "consumer, " + key
 	}
 	// A unique index must contain all columns that a table, or one of its partitions, is partitioned by.
-	partitioned, err := firstRow(ctx, s.conn, `SELECT pg_get_partkeydef(partrelid)
+	partitioned, err := FirstRow(ctx, s.conn, `SELECT pg_get_partkeydef(partrelid)
 		FROM pg_partitioned_table, unnest(partattrs::int2[]) AS k
 		LEFT JOIN LATERAL (SELECT attname FROM pg_attribute WHERE attrelid = partrelid AND attnum = k) a ON true
 		WHERE partrelid IN (SELECT relid FROM pg_partition_tree($1::regclass))
@@ -215,7 +215,7 @@ func (s *Sink) adviseIndex(ctx context.Context) error {
 	if s.effect != nil {
 		return errors.New(problem + "; partition it only by these columns")
 	}
-	values, err := firstRow(ctx, s.conn, `SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum),
+	values, err := FirstRow(ctx, s.conn, `SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum),
 		string_agg('@' || attname ||
 			CASE WHEN atttypid = 'timestamp'::regtype THEN ' AT TIME ZONE $$UTC$$' ELSE '' END, ', ' ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = $1::regclass AND attname = ANY (string_to_array($2, ','))`,
@@ -251,8 +251,8 @@ func (s *Sink) check(ctx context.Context, st *statement, describe func(error) er
 
 var plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 
-// tableText returns the name of a table for a message, with quotes only where they matter.
-func tableText(table pgx.Identifier) string {
+// TableText returns the name of a table for a message, with quotes only where they matter.
+func TableText(table pgx.Identifier) string {
 	names := slices.Clone(table)
 	for i, name := range names {
 		if !plainName.MatchString(name) {

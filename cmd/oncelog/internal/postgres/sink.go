@@ -84,11 +84,12 @@ func New(o Options) (s *Sink, err error) {
 // Close closes the connection. The next call opens another one.
 func (s *Sink) Close() {
 	if s.conn != nil {
-		closeConn(s.conn)
+		Close(s.conn)
 	}
 }
 
-func closeConn(conn *pgconn.PgConn) {
+// Close closes a connection, and waits at most a second for that.
+func Close(conn *pgconn.PgConn) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = conn.Close(ctx)
@@ -165,7 +166,7 @@ func (s *Sink) begin(ctx context.Context, settings string) (err error) {
 	s.backend.Store(new(string(row[0])))
 	s.server = string(row[1])
 	if string(row[2]) == "on" {
-		return errReadOnly
+		return ErrReadOnly
 	}
 	return nil
 }

@@ -56,6 +56,12 @@ func fold(name string) string {
 	}, name)
 }
 
+// Name returns the name that a new table gets.
+func (t Table) Name() pgx.Identifier { return t.spellings[len(t.spellings)-1] }
+
+// TableNamed returns the table with exactly this name.
+func TableNamed(name pgx.Identifier) Table { return Table{[]pgx.Identifier{name}} }
+
 // Find returns the schema and the name of the table. If there is no such table, it returns the name
 // for a new one.
 func (t Table) Find(ctx context.Context, conn *pgconn.PgConn) (name pgx.Identifier, exists bool, err error) {
@@ -65,7 +71,7 @@ func (t Table) Find(ctx context.Context, conn *pgconn.PgConn) (name pgx.Identifi
 			schema = name[0]
 		}
 		// Unlike to_regclass, which asks a cache, this sees a table that another worker has just created.
-		found, err := firstRow(ctx, conn, `SELECT nspname, relname
+		found, err := FirstRow(ctx, conn, `SELECT nspname, relname
 		FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
 			WHERE relname = $2::name AND (nspname = $1::name OR $1 = '' AND nspname = ANY (current_schemas(true)))
 			AND relpersistence <> 't' ORDER BY array_position(current_schemas(true), nspname) LIMIT 1`,
@@ -77,8 +83,8 @@ func (t Table) Find(ctx context.Context, conn *pgconn.PgConn) (name pgx.Identifi
 	return name, false, nil
 }
 
-// firstRow returns the first row of a query as text, or nil if there is none.
-func firstRow(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string) ([]string, error) {
+// FirstRow returns the first row of a query as text, or nil if there is none.
+func FirstRow(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string) ([]string, error) {
 	values := make([][]byte, len(args))
 	for i, arg := range args {
 		values[i] = []byte(arg)

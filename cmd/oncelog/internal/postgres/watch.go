@@ -56,8 +56,8 @@ func (s *Sink) obstacle(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
-	defer closeConn(conn)
-	row, _ := firstRow(ctx, conn, `SELECT own.wait_event, other.pid, other.usename, other.application_name
+	defer Close(conn)
+	row, _ := FirstRow(ctx, conn, `SELECT own.wait_event, other.pid, other.usename, other.application_name
 		FROM pg_stat_activity own
 		LEFT JOIN pg_stat_activity other ON other.pid = (pg_blocking_pids(own.pid))[1] WHERE own.pid = $1`, *backend)
 	switch {

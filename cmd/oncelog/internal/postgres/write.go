@@ -36,7 +36,7 @@ func (s *Sink) Write(ctx context.Context, events []oncelog.Delivery) (Result, er
 	if err != nil {
 		s.reset()
 	}
-	return w.Result, explain("", err)
+	return w.Result, Explain("", err)
 }
 
 // reset makes the next call start over, because the server, the role's settings or the tables may
@@ -100,7 +100,7 @@ func (w *writing) blame(ctx context.Context, e oncelog.Delivery, c cause, err er
 	if c == theSetup || c == theServer {
 		return err
 	}
-	w.Refused[e.ID] = explain("", err)
+	w.Refused[e.ID] = Explain("", err)
 	w.lanes[e.Lane] = true
 	return nil
 }

@@ -202,6 +202,9 @@ func metricLines(t *testing.T) (lines []string) {
 	t.Helper()
 	text, err := os.ReadFile("../../cluster/deploy/monitoring/metrics.txt")
 	require.NoError(t, err)
+	ofRelays, err := os.ReadFile("../../cluster/deploy/monitoring/relay-metrics.txt")
+	require.NoError(t, err)
+	text = append(text, ofRelays...)
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (.*)$|^(\w+)\{(.*)\}`).FindAllStringSubmatch(string(text), -1) {
 		if m[1] != "" {
 			lines = append(lines, "metric "+m[1])

@@ -357,3 +357,32 @@ groups:
           summary: The leader keeps changing
           do: The machines lack CPU time, or the network between them is unreliable. Try "--raft-profile slow" on all nodes.
           runbook: troubleshooting.md#no-leader
+  # These need "oncelog relay --metrics-addr", with one job for each outbox.
+  - name: oncelog-relay
+    rules:
+      - alert: OncelogRelayDown
+        # A relay that can't read its database has no gauges either.
+        expr: >
+          group by (job) (present_over_time(oncelog_relay_sent_rows_total[3d]))
+          unless on (job) oncelog_relay_waiting_rows
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: No relay of {{ $labels.job }} is running and connected to its database
+          do: Run "journalctl -u oncelog-relay" for the reason. The rows wait in the outbox until a relay is back.
+          runbook: outbox.md#when-rows-wait
+      - alert: OncelogRelayLate
+        expr: max by (job) (oncelog_relay_oldest_waiting_seconds) > 60
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "A row of {{ $labels.job }} has waited for {{ $value | humanizeDuration }}"
+          do: The relay's output names what it waits for.
+          runbook: outbox.md#when-rows-wait
+      - alert: OncelogRelayErrors
+        expr: max by (job) (oncelog_relay_error_rows) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "Rows of {{ $labels.job }} are set aside, {{ $value }} in all"
+          do: '"oncelog relay status" shows the reasons. Correct each row and set its error to NULL, or delete it.'
+          runbook: outbox.md#rows-with-errors

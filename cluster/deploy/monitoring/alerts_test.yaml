@@ -294,3 +294,51 @@ tests:
               do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
               runbook: backup-files.md#if-a-copy-fails
           - { exp_labels: { severity: page, job: p }, exp_annotations: *uncopied }
+  # One of two relays stops, which wakes nobody. After five minutes, the other one loses its database.
+  - interval: 15s
+    input_series:
+      - { series: 'oncelog_relay_sent_rows_total{job="shop",instance="r1"}', values: '5x4 stale' }
+      - { series: 'oncelog_relay_waiting_rows{job="shop",instance="r1"}', values: '0x4 stale' }
+      - { series: 'oncelog_relay_sent_rows_total{job="shop",instance="r2"}', values: '7x40' }
+      - { series: 'oncelog_relay_waiting_rows{job="shop",instance="r2"}', values: '0x20 stale' }
+      - { series: 'oncelog_relay_sent_rows_total{job="billing",instance="r3"}', values: '5x20 stale' }
+      - { series: 'oncelog_relay_waiting_rows{job="billing",instance="r3"}', values: '0x20 stale' }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: OncelogRelayDown }
+      - eval_time: 8m
+        alertname: OncelogRelayDown
+        exp_alerts:
+          - exp_labels: { severity: page, job: shop }
+            exp_annotations:
+              summary: No relay of shop is running and connected to its database
+              do: Run "journalctl -u oncelog-relay" for the reason. The rows wait in the outbox until a relay is back.
+              runbook: outbox.md#when-rows-wait
+          - exp_labels: { severity: page, job: billing }
+            exp_annotations:
+              summary: No relay of billing is running and connected to its database
+              do: Run "journalctl -u oncelog-relay" for the reason. The rows wait in the outbox until a relay is back.
+              runbook: outbox.md#when-rows-wait
+  # A row from a long transaction is late for a moment. Later, a row stays, and two are set aside.
+  - interval: 15s
+    input_series:
+      - { series: 'oncelog_relay_oldest_waiting_seconds{job="shop",instance="r1"}', values: '0 300 0x5 0+15x12' }
+      - { series: 'oncelog_relay_error_rows{job="shop",instance="r1"}', values: '0x8 2x12' }
+    alert_rule_test:
+      - { eval_time: 30s, alertname: OncelogRelayLate }
+      - { eval_time: 2m, alertname: OncelogRelayErrors }
+      - eval_time: 4m30s
+        alertname: OncelogRelayLate
+        exp_alerts:
+          - exp_labels: { severity: page, job: shop }
+            exp_annotations:
+              summary: A row of shop has waited for 2m 30s
+              do: The relay's output names what it waits for.
+              runbook: outbox.md#when-rows-wait
+      - eval_time: 3m
+        alertname: OncelogRelayErrors
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: shop }
+            exp_annotations:
+              summary: Rows of shop are set aside, 2 in all
+              do: '"oncelog relay status" shows the reasons. Correct each row and set its error to NULL, or delete it.'
+              runbook: outbox.md#rows-with-errors

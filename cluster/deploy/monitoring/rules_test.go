@@ -112,7 +112,9 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(listed)
 	require.NoError(t, err)
-	metrics := parse(t, text)
+	ofRelays, err := os.ReadFile("relay-metrics.txt")
+	require.NoError(t, err)
+	metrics := parse(t, append(text, ofRelays...))
 	files, err := filepath.Glob("alerts*.yaml")
 	require.NoError(t, err)
 	for _, file := range append(files, "grafana.json") {

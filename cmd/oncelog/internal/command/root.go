@@ -27,6 +27,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/publish"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/read"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/refund"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/relay"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/version"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -121,7 +122,7 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 		publish.NewCommand(c), publish.NewHoldCommand(c), publish.NewReleaseCommand(c), refund.NewCommand(c),
 		read.NewEventsCommand(c), read.NewGetCommand(c), read.NewTailCommand(c),
 		read.NewAggregateCommand(c), read.NewTopicsCommand(c), read.NewStatsCommand(c),
-		meter.NewCommand(c), consume.NewCommand(c), export.NewCommand(c))
+		meter.NewCommand(c), consume.NewCommand(c), relay.NewCommand(c), export.NewCommand(c))
 	addGroup(root, "Operate a cluster:",
 		admin.NewStatusCommand(c), admin.NewAuditCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
 		admin.NewUnfenceCommand(c), admin.NewDismissCommand(c), admin.NewSchemaCommand(c), admin.NewRetentionCommand(c),

@@ -1,0 +1,345 @@
+//go:build long
+
+package acceptance
+
+import (
+	"archive/zip"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/node/security"
+	"github.com/oncelog/oncelog/node/testenv"
+)
+
+// session opens a connection that the test can keep in a transaction.
+func (db *outboxDB) session(name, sql string) *pgconn.PgConn {
+	conn, err := pgconn.Connect(db.t.Context(), db.Database+" application_name="+name)
+	require.NoError(db.t, err)
+	db.t.Cleanup(func() { _ = conn.Close(db.t.Context()) })
+	require.NoError(db.t, conn.Exec(db.t.Context(), sql).Close())
+	return conn
+}
+
+func (db *outboxDB) requireNoErrors() {
+	db.t.Helper()
+	require.Empty(db.t, db.Query(`SELECT error FROM oncelog_outbox WHERE error IS NOT NULL`))
+}
+
+func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	target := startCommand(t, append(serveArgs(t.TempDir()), "--max-topics=3")...).err.Find(t, `n1 serves (http://[0-9.:]+);`)
+	run := func(input, line string) result {
+		return do(t, input, strings.Fields(line+" --timeout=1m --targets="+target)...)
+	}
+	require.Zero(t, run(`{"required": ["total"]}`, "schema set typed -").status)
+	require.Zero(t, run("", "meter create calls --topic call").status)
+	require.Zero(t, run("", `publish --topic typed {"total":1}`).status)
+	require.Zero(t, run("", `publish --topic call {}`).status)
+	require.Zero(t, run("", `publish --topic order --event-id conflict {"n":1}`).status)
+	require.Contains(t, run("", `publish --topic call --event-id refused --limit calls=0 {}`).out, "refused")
+
+	// With its white space, the payload of "fits" has 1.5 MiB.
+	const zeros = `jsonb_build_object('%s', array_fill(0, ARRAY[%d]))`
+	bad := []struct{ id, topic, timestamp, payload, want string }{
+		{"future", "'order'", "'infinity'", "'{}'", "invalid: timestamp is infinite; give the row the time of its event"},
+		{"past", "'order'", "'-infinity'", "'{}'", "invalid: timestamp is infinite"},
+		{"year", "'order'", "'0001-01-01'", "'{}'", "invalid: timestamp is in the year 1; only 1678 to 2261 are kept; correct the row"},
+		{"control", `E'or\nder'`, "now()", "'{}'", "invalid: topic has the control character U+000A at byte 2; correct the row"},
+		{"deep", "'order'", "now()", `(repeat('{"a":', 70) || '1' || repeat('}', 70))::jsonb`, "invalid: payload"},
+		{"large", "'order'", "now()", fmt.Sprintf(zeros, "aaa", oncelog.MaxPayloadBytes/2-4), "too_large: payload has 1,572,861 bytes, but at most 1,048,576 are allowed, not counting white space; shorten it"},
+		{"huge", "'order'", "now()", `jsonb_build_object('a', repeat('x', 20000000))`, "too_large: payload has 20,000,009 bytes"},
+		{"schema", "'typed'", "now()", "'{}'", "invalid: payload"},
+		{"topics", "'fourth'", "now()", "'{}'", "invalid: topic would be topic 4; 3 are allowed (--max-topics): put what differs into event_id or payload"},
+		{"conflict", "'order'", "now()", `'{"n": 2}'`, "conflict: the event at position 3 has this topic and event_id, but another payload; delete the row, or give it another event_id"},
+		{"refused", "'call'", "now()", "'{}'", "refused: a limit has refused an earlier event with this topic and event_id, which is final; delete the row"},
+	}
+	for i, row := range bad {
+		db.Query(fmt.Sprintf(`INSERT INTO oncelog_outbox (event_id, topic, "timestamp", payload) VALUES ('%s', %s, %s, %s)`, row.id, row.topic, row.timestamp, row.payload))
+		db.insert(i, i)
+	}
+	db.Query(`INSERT INTO oncelog_outbox (event_id, topic, payload) VALUES ('fits', 'order', ` + fmt.Sprintf(zeros, "aa", oncelog.MaxPayloadBytes/2-4) + `)`)
+	db.relay(target)
+	db.awaitSent()
+	for _, row := range bad {
+		reason := db.Query(`SELECT error FROM oncelog_outbox WHERE event_id = '` + row.id + `'`)
+		require.True(t, strings.HasPrefix(reason, row.want), "%s: %s", row.id, reason)
+		require.True(t, strings.HasSuffix(reason, ", and then set error to NULL"), reason)
+	}
+	const order = `SELECT string_agg(event_id, ' ' ORDER BY position) FROM oncelog_outbox_sent`
+	require.Equal(t, "0 1 2 3 4 5 6 7 8 9 10 fits", db.Query(order))
+	require.Contains(t, do(t, "", "relay", "status", db.from()).out, "To see 1 more row")
+
+	db.Query(guideBlock(t, "sql", "UPDATE oncelog_outbox", "id = 3", "event_id = 'schema'"))
+	db.Await("0 1 2 3 4 5 6 7 8 9 10 fits schema", order)
+}
+
+func TestARowThatIsTooOldWarnsOfCountingTwice(t *testing.T) {
+	t.Parallel()
+	// In this fixture, the keys of the topic "lines" have expired up to March 2026.
+	archive, err := zip.OpenReader(repository + "/node/testdata/format-9.zip")
+	require.NoError(t, err)
+	dir := filepath.Join(t.TempDir(), "format-9")
+	require.NoError(t, os.CopyFS(dir, archive))
+	require.NoError(t, archive.Close())
+	db := newOutboxDB(t)
+	db.Query(`INSERT INTO oncelog_outbox (topic, "timestamp", payload) VALUES ('lines', '2026-01-01', '{}')`)
+	relay := db.relay(startCommand(t, append(serveArgs(dir), "--name=format-9")...).err.Find(t, `serves (http://[0-9.:]+);`))
+	relay.err.Find(t, `row 1 is set aside: too_old: .* a new timestamp can count it twice; only if you know that it's new`)
+}
+
+func TestOnlyARowsOwnFaultSetsItAside(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, log := startNode(t)
+	proxy := newFront(t, url)
+	relay := db.relay(proxy.URL)
+	statuses := []int{400, 401, 403, 404, 408, 422, 429, 500, 502, 503, 507}
+	for i, status := range statuses {
+		var attempts atomic.Int32
+		proxy.handle(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			if attempts.Add(1) == 3 {
+				proxy.passAll()
+			}
+			w.WriteHeader(status)
+		})
+		db.insert(i, i)
+		db.awaitSent()
+		db.requireNoErrors()
+	}
+	require.Len(t, allEvents(t, log), len(statuses))
+
+	// A proxy's 413 makes the batches smaller, and is only a row's fault if the row is alone.
+	proxy.handle(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.ContentLength > 10_000 {
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+	db.Query(`INSERT INTO oncelog_outbox (topic, event_id, payload)
+		SELECT 'order', 'n' || n, jsonb_build_object('a', repeat('x', CASE n WHEN 500 THEN 20000 ELSE 1 END)) FROM generate_series(1, 1000) AS n`)
+	db.awaitSent()
+	relay.err.Find(t, `a proxy rejected a request of [\d,]+ bytes as too large, so batches now have at most`)
+	require.Regexp(t, `^n500 too_large: a proxy .* raise the proxy's limit`, db.Query(`SELECT event_id, error FROM oncelog_outbox`))
+	require.Len(t, allEvents(t, log), len(statuses)+999)
+}
+
+func TestARelayWaitsForItsRights(t *testing.T) {
+	t.Parallel()
+	db, dir := newOutboxDB(t), t.TempDir()
+	secret, token := filepath.Join(dir, "secret"), filepath.Join(dir, "token")
+	good(t, "", "secret", "new", secret)
+	target := startCommand(t, append(serveArgs(filepath.Join(dir, "n1")), "--cluster-secret-file", secret, "--api-tls=off")...).
+		err.Find(t, `n1 serves (http://[0-9.:]+);`)
+	replaceToken := func(flags string) {
+		require.NoError(t, os.WriteFile(token+".new", []byte(good(t, "", strings.Fields("token create relay --timeout=1m --targets="+target+" --token-file="+rootToken(t, secret)+" "+flags)...)), 0o600))
+		require.NoError(t, os.Rename(token+".new", token))
+	}
+	db.insert(1, 3)
+	db.Query(`INSERT INTO oncelog_outbox (topic, payload) VALUES ('payment', '{}')`)
+	db.insert(4, 5)
+
+	wrong := do(t, "", "relay", "--from="+db.URL("locked:wrong"), "--targets="+target)
+	require.Equal(t, cli.ExitFailed, wrong.status)
+	require.Contains(t, wrong.err, `password authentication failed for user "locked"; set the password in`)
+
+	require.NoError(t, os.WriteFile(token, []byte("oncelog_token_"+strings.Repeat("A", 43)), 0o600))
+	relay := db.relay(target, "--from="+db.URL("locked:secret"), "--token-file="+token)
+	db.Query(relay.err.Find(t, `waiting for the database: permission denied for table oncelog_outbox_state; run: (.*)\n`))
+	relay.err.Find(t, `waiting for the cluster: .*give --token-file a token that can publish and read`)
+	replaceToken("--can publish,read --topic order")
+	relay.err.Find(t, `waiting for the cluster: row 4 blocks the outbox, because its topic "payment" is forbidden`)
+	require.Equal(t, "4\n5\n6", db.Query(`SELECT id FROM oncelog_outbox ORDER BY id`))
+	db.requireNoErrors()
+	replaceToken("--can publish,read")
+	db.awaitSent()
+
+	// Row security would hide the rows in silence.
+	db.Query(`ALTER TABLE oncelog_outbox ENABLE ROW LEVEL SECURITY`)
+	db.insert(6, 6)
+	relay.err.Find(t, `waiting for the database: .*row-level security.*give its role BYPASSRLS`)
+	db.Query(`ALTER ROLE locked BYPASSRLS`)
+	db.awaitSent()
+
+	// A password that changes later doesn't stop the relay.
+	db.Query(`ALTER ROLE locked PASSWORD 'other'`)
+	db.Query(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'locked'`)
+	relay.err.Find(t, `waiting for the database: connect to PostgreSQL: password authentication failed`)
+	db.insert(7, 7)
+	db.Query(`ALTER ROLE locked PASSWORD 'secret'`)
+	db.awaitSent()
+	db.requireNoErrors()
+	require.NotContains(t, relay.err.String(), "secret")
+}
+
+// rootToken returns a file with the token that the cluster's secret implies.
+func rootToken(t *testing.T, secretFile string) string {
+	secrets, err := security.Read(secretFile)
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "root.token")
+	require.NoError(t, os.WriteFile(file, []byte(secrets[0].RootToken()), 0o600))
+	return file
+}
+
+func TestATablesNameIsNeverReadAsSQL(t *testing.T) {
+	t.Parallel()
+	db := &outboxDB{postgrestest.New(t), t}
+	url, log := startNode(t)
+	db.Query(`CREATE TABLE victim (); CREATE SCHEMA "my schema"`)
+	names := map[string]string{
+		`x"; DROP TABLE victim; --`:  `"x""; DROP TABLE victim; --"`,
+		"y'\nDROP TABLE victim; $1":  "\"y'\nDROP TABLE victim; $1\"",
+		`"my schema"."a.b {sent}%s"`: `"my schema"."a.b {sent}%s"`,
+		`public.Select`:              `"select"`,
+	}
+	for flag, quoted := range names {
+		missing := do(t, "", "relay", db.from(), "--targets="+url, "--table", flag)
+		require.Equal(t, cli.ExitFailed, missing.status)
+		require.Regexp(t, `(?s)doesn't exist.*\n  oncelog relay schema --table `, missing.err)
+		db.Query(good(t, "", "relay", "schema", "--table", flag))
+		db.Query(`INSERT INTO ` + quoted + ` (topic, payload) VALUES ('order', '{}')`)
+		relay := db.relay(url, "--table", flag)
+		db.Await("0", `SELECT count(*) FROM `+quoted)
+		good(t, "", "relay", "status", db.from(), "--table", flag)
+		require.Equal(t, cli.ExitGood, relay.end())
+	}
+	require.Len(t, allEvents(t, log), len(names))
+	db.Query(`TABLE victim`)
+
+	db.Query(`UPDATE select_state SET version = 2`)
+	require.Contains(t, do(t, "", "relay", db.from(), "--table=select").err, "have version 2, but this oncelog only knows version 1")
+	db.Query(`DROP TABLE select_sent`)
+	require.Contains(t, do(t, "", "relay", "status", db.from(), "--table=select").err, "the table public.select_sent doesn't exist")
+}
+
+func TestARelayReadsOtherEncodings(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.New(t)
+	url, log := startNode(t)
+	for _, encoding := range []string{"LATIN1", "SQL_ASCII"} {
+		server.Query(`CREATE DATABASE "` + encoding + `" ENCODING '` + encoding + `' TEMPLATE template0`)
+		db := &outboxDB{&postgrestest.Server{Database: server.Database + " dbname=" + encoding}, t}
+		conn := db.session("app", good(t, "", "relay", "schema")+
+			`INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', jsonb_build_object('a', E'\xe9')), ('order', '{}')`)
+		relay := startCommand(t, "relay", "--targets="+url, "--from=postgres://postgres@/"+encoding+"?host="+server.Host())
+		testenv.Eventually(t, func() bool {
+			return len(conn.ExecParams(t.Context(), `SELECT FROM oncelog_outbox WHERE error IS NULL`, nil, nil, nil, nil).Read().Rows) == 0
+		}, time.Minute, pollInterval)
+		if encoding == "SQL_ASCII" {
+			relay.err.Find(t, `row 1 is set aside: invalid: .*UTF-8`)
+		}
+	}
+	events := allEvents(t, log)
+	require.Len(t, events, 3)
+	require.JSONEq(t, `{"a":"é"}`, string(events[0].Payload))
+}
+
+func TestRepeatedIDsAndPositionsNeverBlockAMove(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, log := startNode(t)
+	proxy := newFront(t, url)
+	db.relay(proxy.URL)
+	db.insert(1, 2)
+	db.awaitSent()
+	db.Query(`TRUNCATE oncelog_outbox RESTART IDENTITY`)
+	db.insert(2, 3)
+	db.awaitSent()
+	require.Equal(t, "1 1\n2 2\n1 2\n2 3", db.Query(`SELECT id, position FROM oncelog_outbox_sent ORDER BY sent_id`))
+
+	// A row that changes during its request isn't the event that was stored, so it must not count as sent.
+	stored, release := proxy.holdResponse()
+	db.insert(4, 4)
+	<-stored
+	db.Query(`UPDATE oncelog_outbox SET event_id = '5'`)
+	release()
+	db.awaitSent()
+	require.Len(t, allEvents(t, log), 5)
+}
+
+func TestARelayIsAGoodGuest(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, _ := startNode(t)
+	proxy := newFront(t, url)
+	db.Query(`CREATE PUBLICATION everything FOR ALL TABLES`) // Each change now needs a primary key.
+	db.relay(proxy.URL, "--keep=1h")
+	db.insert(1, 25_000)
+	db.awaitSent()
+	db.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '61 minutes' WHERE position < 25000`)
+	db.Await("25000", `SELECT position FROM oncelog_outbox_sent`)
+
+	// Each write takes a transaction id. This covers two checks for expired rows.
+	db.Set("autovacuum", "off")
+	db.Await("0", `SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'autovacuum worker'`)
+	const nextID = `SELECT pg_snapshot_xmax(pg_current_snapshot())`
+	before := db.Query(nextID)
+	time.Sleep(7 * time.Second)
+	require.Equal(t, before, db.Query(nextID))
+
+	// While the cluster hangs, the relay ends its transactions itself. The server would end the whole session.
+	var attempts atomic.Int32
+	proxy.handle(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
+		attempts.Add(1)
+		<-r.Context().Done()
+	})
+	const session = `SELECT pid FROM pg_stat_activity WHERE application_name = 'oncelog'`
+	before = db.Query(session)
+	db.insert(0, 0)
+	testenv.Eventually(t, func() bool { return attempts.Load() == 2 }, time.Minute, pollInterval)
+	require.Equal(t, before, db.Query(session))
+}
+
+func TestARelayNamesAnOldTransaction(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, _ := startNode(t)
+	dump := db.session("pg_dump", `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
+	// Enough deleted rows would take too long to insert, so a function that the query calls is slow instead.
+	db.Query(`CREATE FUNCTION public.octet_length(text) RETURNS int LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.03)';
+		ALTER ROLE postgres SET search_path = public, pg_catalog`)
+	relay := db.relay(url)
+	n := 0
+	testenv.Eventually(t, func() bool {
+		n++
+		db.insert(2*n, 2*n+1)
+		db.awaitSent()
+		return strings.Contains(relay.err.String(), fmt.Sprintf("an old transaction of process %d (user postgres, application pg_dump)", dump.PID()))
+	}, time.Minute, pollInterval)
+}
+
+func TestARelayContinuesWithoutAFrozenRelaysLock(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, _ := startNode(t)
+	proxy := newFront(t, url)
+	stored, release := proxy.holdResponse()
+	first := db.relay(proxy.URL)
+	db.insert(1, 1)
+	<-stored
+	lock := db.Query(`SELECT classid || ', ' || objid FROM pg_locks WHERE locktype = 'advisory'`)
+	require.Equal(t, cli.ExitGood, first.end())
+	release()
+	db.session("frozen", `BEGIN; SELECT pg_advisory_xact_lock(`+lock+`)`)
+
+	begun := time.Now()
+	second := db.relay(url)
+	second.err.Find(t, `another relay has the lock, but row 1 has been first for 20s; continuing without the lock`)
+	require.GreaterOrEqual(t, time.Since(begun), 20*time.Second)
+	db.insert(2, 2)
+	db.awaitSent()
+	require.Equal(t, 1, strings.Count(second.err.String(), "without the lock"), "later rows don't wait again")
+}

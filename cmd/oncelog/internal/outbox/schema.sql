@@ -1,0 +1,45 @@
+-- The events that wait for "oncelog relay". Insert at least topic and payload.
+CREATE TABLE {outbox} (
+    -- With a larger cache, a later row could get a smaller id.
+    id bigint GENERATED ALWAYS AS IDENTITY (CACHE 1) PRIMARY KEY,
+    topic text NOT NULL CHECK (octet_length(topic) BETWEEN 1 AND 255),
+    event_id text NOT NULL DEFAULT gen_random_uuid()::text
+        CHECK (octet_length(event_id) BETWEEN 1 AND 255),
+    "timestamp" timestamptz NOT NULL DEFAULT now(),
+    source text NOT NULL DEFAULT current_database()
+        CHECK (octet_length(source) BETWEEN 1 AND 255),
+    payload jsonb NOT NULL CHECK (jsonb_typeof(payload) = 'object'),
+    -- Why the relay has set the row aside. Set it to NULL to retry the row.
+    error text,
+    inserted_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+    payload_bytes integer
+        GENERATED ALWAYS AS (octet_length(payload::text)) STORED
+);
+CREATE INDEX ON {outbox} (id) WHERE error IS NULL;
+
+-- The events that the relay would resend after a restore of the cluster.
+CREATE TABLE {sent} (
+    id bigint NOT NULL,
+    topic text NOT NULL,
+    event_id text NOT NULL,
+    "timestamp" timestamptz NOT NULL,
+    source text NOT NULL,
+    payload jsonb NOT NULL,
+    -- NULL while an event that the log has lost waits to be resent.
+    position bigint,
+    sent_at timestamptz NOT NULL DEFAULT now(),
+    sent_id bigint GENERATED ALWAYS AS IDENTITY (CACHE 1) PRIMARY KEY,
+    payload_bytes integer
+        GENERATED ALWAYS AS (octet_length(payload::text)) STORED
+);
+CREATE INDEX ON {sent} (position, sent_id);
+
+-- What the relay knows about the log. It inserts the only row itself.
+CREATE TABLE {state} (
+    id boolean PRIMARY KEY DEFAULT true CHECK (id),
+    version integer NOT NULL DEFAULT 1,
+    log text NOT NULL DEFAULT '',
+    -- The greatest position of a sent row, and of one that has expired.
+    position bigint NOT NULL DEFAULT 0,
+    expired_position bigint NOT NULL DEFAULT 0
+);

@@ -1,0 +1,102 @@
+package outbox
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// change collects the statements that end a transaction. The first one locks the state, so the later ones
+// see everything that other relays have sent.
+type change struct {
+	outbox *Outbox
+	log    string
+	batch  pgconn.Batch
+}
+
+// sameLog is the condition that each statement of a change needs.
+const sameLog = `(SELECT log = $1 FROM {state})`
+
+func (o *Outbox) newChange(s State) *change {
+	c := &change{outbox: o, log: s.Log}
+	c.add(`SELECT log = $1, expired_position FROM {state} FOR UPDATE`)
+	return c
+}
+
+// add adds a statement, whose values begin with $2.
+func (c *change) add(sql string, values ...any) {
+	c.batch.ExecParams(c.outbox.tables.fill(sql), append(parameters(c.log), parameters(values...)...), nil, nil, nil)
+}
+
+// commit returns the results of all statements, or nil if the state names another log by now.
+func (c *change) commit(ctx context.Context) ([]*pgconn.Result, error) {
+	results, err := c.outbox.commit(ctx, &c.batch)
+	if err != nil {
+		return nil, err
+	}
+	if state := results[0].Rows; len(state) == 0 || string(state[0][0]) != "t" {
+		return nil, nil
+	}
+	return results, nil
+}
+
+// stepRows is how many sent rows one transaction marks as lost or deletes.
+const stepRows = 10_000
+
+// Adoption is the result of one step of [Outbox.Adopt].
+type Adoption struct {
+	// Lost is how many rows this step has marked as lost.
+	Lost int
+	// IsDone reports whether this step has made the state name the new log.
+	IsDone bool
+	// ExpiredThrough is only set if IsDone is. It's the last lost position whose row has expired, or 0.
+	ExpiredThrough uint64
+}
+
+// Adopt takes one step to another log, which has the same events up to the position shared, and ends the
+// transaction. It marks the later rows as lost. The state only names the new log once all of them are marked.
+// Marking a row by mistake does no harm, because the log drops its duplicate.
+func (o *Outbox) Adopt(ctx context.Context, s State, log string, shared uint64) (Adoption, error) {
+	c := o.newChange(s)
+	c.add(`UPDATE {sent} SET position = NULL, sent_at = now()
+		WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM {sent} WHERE position > $2 ORDER BY position LIMIT $3)) AND `+sameLog, shared, stepRows)
+	c.add(`UPDATE {state} SET log = $3, position = least(position, $2), expired_position = least(expired_position, $2)
+		WHERE log = $1 AND NOT EXISTS (SELECT FROM {sent} WHERE position > $2)`, shared, log)
+	results, err := c.commit(ctx)
+	if results == nil {
+		return Adoption{}, err
+	}
+	a := Adoption{Lost: int(results[1].CommandTag.RowsAffected()), IsDone: results[2].CommandTag.RowsAffected() > 0}
+	if expired, _ := strconv.ParseUint(string(results[0].Rows[0][1]), 10, 64); a.IsDone && expired > shared {
+		a.ExpiredThrough = expired
+	}
+	return a, nil
+}
+
+// Expire deletes some of the rows that were sent longer than keep ago, and ends the transaction. The log must
+// have passed a check of the state. Expire reports whether more rows may be due, and writes nothing if none is.
+func (o *Outbox) Expire(ctx context.Context, s State, keep time.Duration) (more bool, err error) {
+	// The bytes are limited too, because deleting a large payload takes as long as deleting many small rows.
+	const stepBytes = 64 << 20
+	// Lost rows have no position, and rows that another relay has sent since the check have a greater one.
+	const isDue = `position <= $2 AND sent_at < now() - $3::bigint * interval '1 microsecond'`
+	first := `SELECT sent_id, sum(payload_bytes) OVER (ORDER BY sent_id) - payload_bytes AS earlier
+		FROM (SELECT * FROM {sent} ORDER BY sent_id LIMIT $4) AS oldest WHERE ` + isDue + ` AND ` + sameLog
+	values := []any{s.Position, keep.Microseconds(), stepRows}
+	result := o.conn.ExecParams(ctx, o.tables.fill(first+` LIMIT 1`), append(parameters(s.Log), parameters(values...)...), nil, nil, nil).Read()
+	if result.Err != nil {
+		return false, o.failToRelay(result.Err)
+	}
+	if len(result.Rows) == 0 {
+		return false, o.End(ctx)
+	}
+	c := o.newChange(s)
+	c.add(`WITH deleted AS (
+			DELETE FROM {sent} WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM (`+first+`) AS due WHERE earlier < $5)) RETURNING position, payload_bytes)
+		UPDATE {state} SET expired_position = greatest(expired_position, (SELECT max(position) FROM deleted))
+		RETURNING (SELECT count(*) = $4 OR sum(payload_bytes) >= $5 FROM deleted)`, append(values, stepBytes)...)
+	results, err := c.commit(ctx)
+	return results != nil && string(results[1].Rows[0][0]) == "t", err
+}

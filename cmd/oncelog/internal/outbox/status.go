@@ -1,0 +1,82 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
+)
+
+// Status describes the rows that aren't in the log. It has the JSON format of "oncelog relay status".
+type Status struct {
+	// Waiting counts the rows without an error. It includes Resending, the sent rows that a restore has lost.
+	Waiting   int64 `json:"waiting"`
+	Resending int64 `json:"resending"`
+	// OldestSeconds is how long the oldest of these rows has waited, or 0.
+	OldestSeconds float64 `json:"oldest_seconds"`
+	// Errors counts the rows that are set aside, and FirstErrors has the first ten.
+	Errors      int64      `json:"errors"`
+	FirstErrors []RowError `json:"first_errors"`
+}
+
+// RowError is a row that is set aside.
+type RowError struct {
+	ID      int64  `json:"id"`
+	Topic   string `json:"topic"`
+	EventID string `json:"event_id"`
+	Error   string `json:"error"`
+}
+
+// Status returns the status in a transaction of its own. It only needs the privilege SELECT, and works on a replica.
+func (o *Outbox) Status(ctx context.Context) (s Status, err error) {
+	if err := o.connect(ctx); err != nil {
+		return s, err
+	}
+	results, err := o.conn.Exec(ctx, o.tables.fill(`BEGIN; SET LOCAL row_security = off;`+readAnyBytes+`
+		SELECT (SELECT version FROM {state}), json_build_object(
+			'waiting', waiting.count + lost.count, 'resending', lost.count, 'errors', waiting.errors,
+			'oldest_seconds', greatest(round(extract(epoch FROM clock_timestamp() - least(waiting.since, lost.since))::numeric, 3), 0),
+			'first_errors', (SELECT coalesce(json_agg(r), '[]') FROM (
+				SELECT id, topic, event_id, error FROM {outbox} WHERE error IS NOT NULL AND waiting.errors > 0 ORDER BY id LIMIT 10) AS r))
+		FROM (SELECT count(*) - count(error) AS count, count(error) AS errors, min(inserted_at) FILTER (WHERE error IS NULL) AS since FROM {outbox}) AS waiting,
+			(SELECT count(*), min(sent_at) AS since FROM {sent} WHERE position IS NULL) AS lost;
+		COMMIT`)).ReadAll()
+	if err != nil {
+		return s, o.fail(err)
+	}
+	row := results[len(results)-2].Rows[0]
+	// The state has no row until a relay has run.
+	if err := checkVersion(cmp.Or(string(row[0]), version)); err != nil {
+		return s, err
+	}
+	err = json.Unmarshal(row[1], &s)
+	return s, err
+}
+
+// OldTransaction is a transaction that keeps PostgreSQL from removing deleted rows.
+type OldTransaction struct {
+	// Process names the transaction's process for people.
+	Process string
+	// horizon tells the transactions of one process apart.
+	horizon string
+}
+
+// OldestTransaction returns the oldest transaction of another process, or the zero value if there is none.
+func (o *Outbox) OldestTransaction(ctx context.Context) (OldTransaction, error) {
+	// The senders for replicas belong to no database.
+	row, err := postgres.FirstRow(ctx, o.conn, `SELECT pid, usename, application_name, coalesce(backend_xmin, backend_xid)
+		FROM pg_stat_activity
+		WHERE coalesce(backend_xmin, backend_xid) IS NOT NULL AND coalesce(datname = current_database(), true)
+		AND usename IS NOT NULL AND pid <> pg_backend_pid()
+		ORDER BY greatest(age(backend_xmin), age(backend_xid)) DESC, backend_xid IS NULL, pid LIMIT 1`)
+	if err != nil {
+		return OldTransaction{}, o.fail(err)
+	}
+	if row == nil {
+		return OldTransaction{}, nil
+	}
+	process := fmt.Sprintf("process %s (user %s, application %s)", row[0], row[1], cmp.Or(row[2], "unknown"))
+	return OldTransaction{Process: process, horizon: row[3]}, nil
+}

@@ -1,0 +1,231 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+)
+
+// Options describe what a [Relay] does.
+type Options struct {
+	// Address and Table name the outbox.
+	Address postgres.Address
+	Table   postgres.Table
+	// Open returns a client for the cluster. The relay calls it again after its token was rejected.
+	Open func(...client.Option) (*client.Client, error)
+	// Timeout is how long a node may be silent. It must not exceed [MaxTimeout].
+	Timeout time.Duration
+	// Keep is how long sent rows stay.
+	Keep time.Duration
+	// NewLog lets the relay start with a log that it doesn't know.
+	NewLog bool
+	// Say gets what people should know.
+	Say func(format string, args ...any)
+}
+
+// A transaction stays open while the relay waits for the cluster, so that wait must be short.
+const (
+	// MaxTimeout is the longest [Options.Timeout].
+	MaxTimeout = 10 * time.Second
+	// requestsTimeout limits all requests of a transaction. It's longer than MaxTimeout, because a client
+	// only avoids a silent node if the call's own deadline hasn't passed.
+	requestsTimeout    = MaxTimeout + time.Second
+	transactionTimeout = 15 * time.Second
+)
+
+// These are the times from the start of one poll to the next.
+const (
+	busyInterval = 25 * time.Millisecond
+	// idleInterval applies after a second without rows.
+	idleInterval = 100 * time.Millisecond
+	// standbyInterval applies while another relay has the lock.
+	standbyInterval = 500 * time.Millisecond
+	// failedInterval is reached after a few failures in a row.
+	failedInterval = time.Second
+)
+
+// Relay publishes the rows of an outbox.
+type Relay struct {
+	Options
+	outbox *outbox.Outbox
+	// checker retries its requests. publisher doesn't, because a retry could reach a restored log.
+	checker, publisher *client.Client
+
+	size    batchSize
+	standby standby
+	// upkeepAt is when [Relay.upkeep] is due, and busyAt when the relay last found rows.
+	upkeepAt, busyAt time.Time
+	// hasConnected is set once the database has accepted the relay, and hasLog once the log has passed a check.
+	hasConnected, hasLog bool
+	sent                 atomic.Uint64
+
+	reports
+}
+
+// New returns a relay that isn't connected yet.
+func New(o Options) (*Relay, error) {
+	r := &Relay{Options: o, outbox: outbox.New(o.Address, o.Table), size: fullSize, reports: reports{say: o.Say}}
+	return r, r.openClients()
+}
+
+// openClients replaces the clients, or keeps them if that fails.
+func (r *Relay) openClients() error {
+	checker, err := r.Open(client.WithoutAwaitingNodes(), client.WithPatience(r.Timeout))
+	if err != nil {
+		return err
+	}
+	publisher, err := r.Open(client.WithoutRetries(), client.WithPatience(r.Timeout))
+	if err != nil {
+		return err
+	}
+	r.closeClients()
+	r.checker, r.publisher = checker, publisher
+	return nil
+}
+
+func (r *Relay) closeClients() {
+	if r.checker != nil {
+		r.checker.Close()
+		r.publisher.Close()
+	}
+}
+
+// Run relays rows until ctx ends. It only returns an error if it can't start without a person's help, or
+// an [*OtherLogError]. After any other error, it waits and retries.
+func (r *Relay) Run(ctx context.Context) error {
+	defer r.closeClients()
+	defer r.outbox.Close()
+	for backoff := busyInterval; ; {
+		begun := time.Now()
+		interval, err := r.round(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			r.reportSuccess()
+			backoff = busyInterval
+		case r.isFatal(err):
+			return err
+		default:
+			r.reportFailure(r.prepareRetry(err), begun)
+			interval = backoff
+			backoff = min(2*backoff, failedInterval)
+		}
+		sleep.For(ctx, interval-time.Since(begun))
+	}
+}
+
+// isFatal reports whether an error ends the relay. A wrong URL or a missing table only does that at the start.
+func (r *Relay) isFatal(err error) bool {
+	if errors.As(err, new(*OtherLogError)) {
+		return true
+	}
+	return !r.hasConnected && !postgres.MayPass(err) && !postgres.IsForbidden(err)
+}
+
+// prepareRetry rereads the token if a node has rejected it, and returns the reason for the wait.
+func (r *Relay) prepareRetry(err error) error {
+	if !errors.Is(err, oncelog.ErrUnauthorized) && !errors.Is(err, oncelog.ErrForbidden) {
+		return err
+	}
+	if unreadable := r.openClients(); unreadable != nil {
+		return clusterError{unreadable}
+	}
+	return fmt.Errorf("%w; give --token-file a token that can publish and read all topics of the outbox", err)
+}
+
+// round does the work that is due, and returns the time from its start to the next round.
+func (r *Relay) round(ctx context.Context) (interval time.Duration, err error) {
+	if !time.Now().Before(r.upkeepAt) {
+		if err := r.transact(ctx, r.upkeep); err != nil {
+			return 0, err
+		}
+	}
+	begun := time.Now()
+	err = r.transact(ctx, func(ctx context.Context, s outbox.State) error {
+		rows, err := r.poll(ctx, s)
+		// If deleted rows slow a poll down, this leaves the database idle for half of the time.
+		interval = max(r.interval(s), 2*time.Since(begun))
+		if len(rows) == 0 {
+			return err
+		}
+		return r.deliver(ctx, s, rows)
+	})
+	return interval, err
+}
+
+// transact calls body in a transaction.
+func (r *Relay) transact(ctx context.Context, body func(context.Context, outbox.State) error) error {
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	s, err := r.outbox.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	r.hasConnected = true
+	err = body(ctx, s)
+	if ended := r.outbox.End(ctx); err == nil {
+		return ended
+	}
+	return err
+}
+
+// poll returns the rows for the next batch.
+func (r *Relay) poll(ctx context.Context, s outbox.State) ([]outbox.Row, error) {
+	r.reportResent(s)
+	if mayWork, err := r.mayWork(ctx, s); !mayWork {
+		return nil, err
+	}
+	begun := time.Now()
+	rows, err := r.outbox.Read(ctx, s, r.size.rows, r.size.bytes)
+	if err != nil {
+		return nil, err
+	}
+	if len(rows) > 0 {
+		r.busyAt = time.Now()
+	}
+	if err := r.explainSlowPoll(ctx, time.Since(begun)); err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+func (r *Relay) interval(s outbox.State) time.Duration {
+	switch {
+	case !s.HasLock && !r.standby.isOver:
+		return standbyInterval
+	case time.Since(r.busyAt) > time.Second:
+		return idleInterval
+	}
+	return busyInterval
+}
+
+// deliver publishes rows, and records their outcomes.
+func (r *Relay) deliver(ctx context.Context, s outbox.State, rows []outbox.Row) error {
+	// Nothing slow may come between the check and the request, so the batch is prepared first.
+	b := newBatch(rows, r.size.bytes)
+	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
+	defer cancel()
+	change, err := r.check(requests, s)
+	if err != nil {
+		return err
+	}
+	if change != nil {
+		return r.adopt(ctx, s, change)
+	}
+	failure := r.publish(requests, b)
+	finished, err := r.outbox.Finish(ctx, s, rows)
+	if err != nil {
+		return err
+	}
+	r.reportFinished(finished, r.sent.Add(uint64(finished.Sent)), b.isLarge())
+	return failure
+}

@@ -1,0 +1,103 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
+	"github.com/oncelog/oncelog/httpapi/english"
+)
+
+// OtherLogError means that the cluster's log shares no event with the log that the relay knows.
+type OtherLogError struct{ Known, Found string }
+
+// Error names the causes and the remedy.
+func (e *OtherLogError) Error() string {
+	return fmt.Sprintf("the outbox's rows were sent to the log %s, but these nodes have the log %s, which doesn't continue it. "+
+		"Either --targets is wrong, or a restore was called off, repeated, or made from an empty log. "+
+		"If this is the right log, run the relay once with --new-log, which resends all kept rows", e.Known, e.Found)
+}
+
+// logChange describes a log that isn't the one in the state.
+type logChange struct {
+	log string
+	// shared is the last position at which both logs have the same event.
+	shared uint64
+}
+
+// check compares the cluster's log with the state, and returns nil if the positions of all sent rows still hold.
+func (r *Relay) check(ctx context.Context, s outbox.State) (*logChange, error) {
+	// Totals of no topic read no event, so retention doesn't affect them, and a token for any topic may get them.
+	nothing := oncelog.Query{Allowed: oncelog.TopicPatterns{}, Log: s.Log, After: s.Position}
+	totals, err := r.checker.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, oncelog.Linearizable)
+	ahead, isAhead := errors.AsType[*oncelog.CursorAheadError](err)
+	switch {
+	case isAhead && ahead.Last > 0:
+		return &logChange{ahead.Log, ahead.Last}, nil
+	case isAhead && r.NewLog && !r.hasLog:
+		return &logChange{ahead.Log, 0}, nil
+	case isAhead:
+		return nil, &OtherLogError{s.Log, ahead.Log}
+	case err != nil:
+		return nil, clusterError{err}
+	case totals.Log != s.Log:
+		return &logChange{totals.Log, s.Position}, nil // The first log, or a restore that has lost no row.
+	}
+	if !r.hasLog {
+		r.Say("relaying %s to the log %s; press Ctrl-C to stop", r.outbox.Name(), s.Log)
+		if r.NewLog && !r.hasAdopted {
+			r.Say("--new-log resends nothing, because the relay already knows this log")
+		}
+	}
+	r.hasLog = true
+	return nil, nil
+}
+
+// adopt takes one step to another log. The next round checks the log again, and takes the next step.
+func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
+	r.upkeepAt = time.Time{}
+	r.busyAt = time.Now()
+	step, err := r.outbox.Adopt(ctx, s, c.log, c.shared)
+	r.lost += step.Lost
+	if !step.IsDone {
+		return err
+	}
+	r.hasAdopted = true
+	switch lost := english.Count(r.lost, "row"); {
+	case s.Log == "" && r.lost == 0:
+	case c.shared == 0:
+		r.Say("switched to the log %s; resending %s", c.log, lost)
+	default:
+		r.Say("the log was restored or recovered, and is now %s; resending %s from after position %d", c.log, lost, c.shared)
+	}
+	if step.ExpiredThrough > 0 {
+		r.Say("warning: the log has lost events whose rows have already expired, between positions %d and %d; "+
+			"publish them from your own tables, and make --keep longer than the age of your backups", c.shared+1, step.ExpiredThrough)
+	}
+	r.lost = 0
+	return nil
+}
+
+// upkeepInterval is how soon an idle relay notices a restore.
+const upkeepInterval = 3 * time.Second
+
+// upkeep checks the log, and then deletes expired rows. It doesn't need the lock, which a frozen relay may have.
+func (r *Relay) upkeep(ctx context.Context, s outbox.State) error {
+	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
+	defer cancel()
+	change, err := r.check(requests, s)
+	if err != nil {
+		return err
+	}
+	if change != nil {
+		return r.adopt(ctx, s, change)
+	}
+	more, err := r.outbox.Expire(ctx, s, r.Keep)
+	if err == nil && !more {
+		r.upkeepAt = time.Now().Add(upkeepInterval)
+	}
+	return err
+}

@@ -1,0 +1,52 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
+)
+
+const (
+	// frozenAfter is how long a row can stay first before the relay with the lock counts as frozen.
+	frozenAfter = 20 * time.Second
+	// lookInterval is how often a relay without the lock looks at the first row, which can be as slow as a poll.
+	lookInterval = 2 * time.Second
+)
+
+// standby is what a relay has seen since it last had the lock.
+type standby struct {
+	// first has been the first row from since to lookedAt.
+	first           oncelog.Key
+	since, lookedAt time.Time
+	// isOver is set once the relay continues without the lock.
+	isOver bool
+}
+
+// mayWork reports whether the relay has the lock, or has waited long enough for it.
+func (r *Relay) mayWork(ctx context.Context, s outbox.State) (bool, error) {
+	w := &r.standby
+	if s.HasLock {
+		*w = standby{}
+		return true, nil
+	}
+	if w.isOver || time.Since(w.lookedAt) < lookInterval {
+		return w.isOver, nil
+	}
+	rows, err := r.outbox.Read(ctx, s, 1, 1)
+	if err != nil {
+		return false, err
+	}
+	w.lookedAt = time.Now()
+	switch {
+	case len(rows) == 0:
+		w.since = time.Time{}
+	case w.since.IsZero() || rows[0].Event.Key() != w.first:
+		w.first, w.since = rows[0].Event.Key(), w.lookedAt
+	case w.lookedAt.Sub(w.since) >= frozenAfter:
+		r.Say("another relay has the lock, but row %d has been first for %s; continuing without the lock", rows[0].ID, frozenAfter)
+		w.isOver = true
+	}
+	return w.isOver, nil
+}

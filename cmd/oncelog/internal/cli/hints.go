@@ -49,7 +49,12 @@ func hintFor(cmd *cobra.Command, wrong string) string {
 	return ""
 }
 
-// suggestionsFor returns the harmless subcommands whose names are similar to a wrong one.
+// suggestionsFor returns the subcommands whose names are similar to a wrong one. It returns none if one of them
+// is destructive, because the others would lead away from the command that was meant.
 func suggestionsFor(parent *cobra.Command, wrong string) []string {
-	return slices.DeleteFunc(parent.SuggestionsFor(wrong), func(name string) bool { return slices.Contains(destructive, name) })
+	names := parent.SuggestionsFor(wrong)
+	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(destructive, name) }) {
+		return nil
+	}
+	return names
 }

@@ -64,7 +64,7 @@ func secretsOf(c *console.Console, args []string) (security.Secrets, error) {
 	}
 	file := secretFileOf(args)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) && !security.IsCredential(file) {
-		return nil, fmt.Errorf("there is no file %s: name that of the cluster's secret, behind the command or in %s",
+		return nil, fmt.Errorf("there is no file %s: give the file with the cluster's secret as an argument, or in %s",
 			file, cli.SecretFileVariable)
 	}
 	return security.Read(file)

@@ -97,7 +97,7 @@ func TestTheGuideToTheOutbox(t *testing.T) {
 	stop()
 	defer start(guideBlock(t, "sh", "consume", "oncelog consume", "exec oncelog consume"))()
 	const revenue = `psql -At reports -c 'SELECT total FROM revenue'`
-	awaitOutput(revenue, "42")
+	awaitOutput(revenue, "42.00")
 
 	run(`psql -q -v ON_ERROR_STOP=1 shop <<'END'` + "\n" + guideBlock(t, "sql", "GRANT") + "END")
 	run(guideBlock(t, "text", "token create", "/etc/oncelog", dir))
@@ -105,6 +105,6 @@ func TestTheGuideToTheOutbox(t *testing.T) {
 		"https://n1:8080,https://n2:8080,https://n3:8080", target)
 	require.NotContains(t, unit, "--new-log")
 	defer start("unset ONCELOG_CLUSTER_SECRET_FILE; exec " + regexp.MustCompile(`ExecStart=((?:.*\\\n)*.*)`).FindStringSubmatch(unit)[1])()
-	run(`psql -q -U app shop -c "INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', '{\"total\": 8}')"`)
-	awaitOutput(revenue, "50")
+	run(`psql -q -U app shop -c "INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', '{\"total\": 8}') RETURNING id"`)
+	awaitOutput(revenue, "50.00")
 }

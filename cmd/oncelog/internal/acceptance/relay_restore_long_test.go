@@ -74,7 +74,7 @@ func TestAWaitingBatchDoesNotOvertakeTheLostRows(t *testing.T) {
 	})
 	r.insert(7, 8)
 	r.requireLog(restored, "1 2 3 4 5 6 7 8")
-	relay.err.Find(t, `the log was restored or recovered, and is now \S+; resending 3 rows from after position 3\nfinished resending`)
+	relay.err.Find(t, `the log was restored or recovered, and is now \S+; resending 3 rows from after position 3\n(.*\n)*finished resending`)
 }
 
 // One relay gets its receipts from the old log after another has switched to the restored log.
@@ -107,13 +107,17 @@ func TestARelayDoesNotGuessAboutAnotherLog(t *testing.T) {
 	r.insert(6, 7)
 	r.requireLog(restored, "1 2 3 4 5 6 7")
 
-	// The restore is called off.
+	// The restore is called off. The old log still has the event of the row that expires.
+	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '25 hours' WHERE position = 1`)
+	r.Await("2", `SELECT min(position) FROM oncelog_outbox_sent`)
 	r.point(r.original)
 	r.insert(8, 8)
 	relay.err.Find(t, `Either --targets is wrong, or a restore was called off, repeated.*once with --new-log`)
 	require.Equal(t, cli.ExitFailed, relay.end())
 	again := r.relay(r.front.URL, "--new-log")
 	r.requireLog(r.original, "1 2 3 4 5 6 7 8")
+	again.err.Find(t, `finished resending`)
+	require.NotContains(t, again.err.String(), "lost")
 
 	// The flag only applies to the start.
 	unrelated, log := startNode(t)

@@ -208,7 +208,7 @@ func TestATablesNameIsNeverReadAsSQL(t *testing.T) {
 	for flag, quoted := range names {
 		missing := do(t, "", "relay", db.from(), "--targets="+url, "--table", flag)
 		require.Equal(t, cli.ExitFailed, missing.status)
-		require.Regexp(t, `(?s)doesn't exist.*\n  oncelog relay schema --table `, missing.err)
+		require.Regexp(t, `(?s)the database postgres has no table .*\n  oncelog relay schema --table `, missing.err)
 		db.Query(good(t, "", "relay", "schema", "--table", flag))
 		db.Query(`INSERT INTO ` + quoted + ` (topic, payload) VALUES ('order', '{}')`)
 		relay := db.relay(url, "--table", flag)
@@ -222,7 +222,7 @@ func TestATablesNameIsNeverReadAsSQL(t *testing.T) {
 	db.Query(`UPDATE select_state SET version = 2`)
 	require.Contains(t, do(t, "", "relay", db.from(), "--table=select").err, "have version 2, but this oncelog only knows version 1")
 	db.Query(`DROP TABLE select_sent`)
-	require.Contains(t, do(t, "", "relay", "status", db.from(), "--table=select").err, "the table public.select_sent doesn't exist")
+	require.Contains(t, do(t, "", "relay", "status", db.from(), "--table=select").err, "has no table public.select_sent")
 }
 
 func TestARelayReadsOtherEncodings(t *testing.T) {
@@ -270,76 +270,21 @@ func TestRepeatedIDsAndPositionsNeverBlockAMove(t *testing.T) {
 	require.Len(t, allEvents(t, log), 5)
 }
 
-func TestARelayIsAGoodGuest(t *testing.T) {
+func TestManyBadRowsCostFewBytesAndLines(t *testing.T) {
 	t.Parallel()
 	db := newOutboxDB(t)
 	url, _ := startNode(t)
+	good(t, `{"required": ["total"]}`, "schema", "set", "order", "-", "--timeout=1m", "--targets="+url)
 	proxy := newFront(t, url)
-	db.Query(`CREATE PUBLICATION everything FOR ALL TABLES`) // Each change now needs a primary key.
-	db.relay(proxy.URL, "--keep=1h")
-	db.insert(1, 25_000)
-	db.awaitSent()
-	db.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '61 minutes' WHERE position < 25000`)
-	db.Await("25000", `SELECT position FROM oncelog_outbox_sent`)
-
-	// Each write takes a transaction id. This covers two checks for expired rows.
-	db.Set("autovacuum", "off")
-	db.Await("0", `SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'autovacuum worker'`)
-	const nextID = `SELECT pg_snapshot_xmax(pg_current_snapshot())`
-	before := db.Query(nextID)
-	time.Sleep(7 * time.Second)
-	require.Equal(t, before, db.Query(nextID))
-
-	// While the cluster hangs, the relay ends its transactions itself. The server would end the whole session.
-	var attempts atomic.Int32
-	proxy.handle(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
-		attempts.Add(1)
-		<-r.Context().Done()
+	var sent atomic.Int64
+	proxy.handle(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		sent.Add(r.ContentLength)
+		next.ServeHTTP(w, r)
 	})
-	const session = `SELECT pid FROM pg_stat_activity WHERE application_name = 'oncelog'`
-	before = db.Query(session)
-	db.insert(0, 0)
-	testenv.Eventually(t, func() bool { return attempts.Load() == 2 }, time.Minute, pollInterval)
-	require.Equal(t, before, db.Query(session))
-}
-
-func TestARelayNamesAnOldTransaction(t *testing.T) {
-	t.Parallel()
-	db := newOutboxDB(t)
-	url, _ := startNode(t)
-	dump := db.session("pg_dump", `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
-	// Enough deleted rows would take too long to insert, so a function that the query calls is slow instead.
-	db.Query(`CREATE FUNCTION public.octet_length(text) RETURNS int LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.03)';
-		ALTER ROLE postgres SET search_path = public, pg_catalog`)
-	relay := db.relay(url)
-	n := 0
-	testenv.Eventually(t, func() bool {
-		n++
-		db.insert(2*n, 2*n+1)
-		db.awaitSent()
-		return strings.Contains(relay.err.String(), fmt.Sprintf("an old transaction of process %d (user postgres, application pg_dump)", dump.PID()))
-	}, time.Minute, pollInterval)
-}
-
-func TestARelayContinuesWithoutAFrozenRelaysLock(t *testing.T) {
-	t.Parallel()
-	db := newOutboxDB(t)
-	url, _ := startNode(t)
-	proxy := newFront(t, url)
-	stored, release := proxy.holdResponse()
-	first := db.relay(proxy.URL)
-	db.insert(1, 1)
-	<-stored
-	lock := db.Query(`SELECT classid || ', ' || objid FROM pg_locks WHERE locktype = 'advisory'`)
-	require.Equal(t, cli.ExitGood, first.end())
-	release()
-	db.session("frozen", `BEGIN; SELECT pg_advisory_xact_lock(`+lock+`)`)
-
-	begun := time.Now()
-	second := db.relay(url)
-	second.err.Find(t, `another relay has the lock, but row 1 has been first for 20s; continuing without the lock`)
-	require.GreaterOrEqual(t, time.Since(begun), 20*time.Second)
-	db.insert(2, 2)
+	const rows, rowBytes = 3000, 120
+	db.insert(1, rows)
+	relay := db.relay(proxy.URL)
 	db.awaitSent()
-	require.Equal(t, 1, strings.Count(second.err.String(), "without the lock"), "later rows don't wait again")
+	require.Less(t, sent.Load(), int64(5*rows*rowBytes))
+	relay.err.Find(t, `row 10 is set aside.*\nmore rows are set aside`)
 }

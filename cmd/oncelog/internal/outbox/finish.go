@@ -10,30 +10,29 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// The outcomes are one statement, so the server takes no lock before it has received all of them. An
-// outcome only applies to the version of the row that was read.
+// The outcomes are one statement, so the server takes no lock before it has received all of them.
+//
+// Stored rows have their keys, versions and positions in $3 to $5, and failed rows their keys, versions and
+// reasons in $6 to $8. The keys ascend, so width_bucket finds a row's place in the arrays. A join would be
+// plainer, but the statistics of a table that is usually empty make the planner compare all pairs of rows.
 const (
-	outcomes = `WITH state AS (UPDATE {state} SET position = greatest(position, $2) WHERE log = $1 RETURNING 1),
-		stored AS (SELECT * FROM unnest($3::bigint[], $4::xid[], $5::bigint[]) AS o (key, version, position) WHERE EXISTS (TABLE state)),
-		failed AS (SELECT * FROM json_to_recordset($6) AS o (key bigint, version xid, reason text) WHERE EXISTS (TABLE state)),`
+	lockState = `WITH state AS (UPDATE {state} SET position = greatest(position, $2) WHERE log = $1 RETURNING 1),`
+
+	isStored = `{key} = ANY ($3::bigint[]) AND xmin = ($4::xid[])[width_bucket({key}, $3)] AND EXISTS (TABLE state)`
+	position = `($5::bigint[])[width_bucket({key}, $3)]`
+	isFailed = `{key} = ANY ($6::bigint[]) AND xmin = ($7::xid[])[width_bucket({key}, $6)] AND EXISTS (TABLE state)`
+	reason   = `$8::jsonb ->> (width_bucket({key}, $6) - 1)`
 
 	finishWaiting = `moved AS (
-			DELETE FROM {outbox} AS r USING stored WHERE id = key AND r.xmin = version
-			RETURNING id, topic, event_id, "timestamp", source, payload, position),
+			DELETE FROM {outbox} WHERE ` + isStored + ` RETURNING id, topic, event_id, "timestamp", source, payload, ` + position + ` AS position),
 		sent AS (
 			INSERT INTO {sent} (id, topic, event_id, "timestamp", source, payload, position)
 			SELECT * FROM moved ORDER BY position, id RETURNING 1),
-		marked AS (
-			UPDATE {outbox} AS r SET error = reason FROM failed WHERE id = key AND r.xmin = version
-			RETURNING id, topic, event_id, error)`
+		marked AS (UPDATE {outbox} SET error = ` + reason + ` WHERE ` + isFailed + ` RETURNING id, topic, event_id, error)`
 
 	// A lost row keeps its place among the sent rows. If it fails, it returns to the outbox, with a new id.
-	finishLost = `sent AS (
-			UPDATE {sent} AS r SET position = stored.position, sent_at = now() FROM stored WHERE sent_id = key AND r.xmin = version
-			RETURNING 1),
-		moved AS (
-			DELETE FROM {sent} AS r USING failed WHERE sent_id = key AND r.xmin = version
-			RETURNING topic, event_id, "timestamp", source, payload, reason),
+	finishLost = `sent AS (UPDATE {sent} SET position = ` + position + `, sent_at = now() WHERE ` + isStored + ` RETURNING 1),
+		moved AS (DELETE FROM {sent} WHERE ` + isFailed + ` RETURNING topic, event_id, "timestamp", source, payload, ` + reason + `),
 		marked AS (
 			INSERT INTO {outbox} (topic, event_id, "timestamp", source, payload, error) TABLE moved
 			RETURNING id, topic, event_id, error)`
@@ -53,39 +52,37 @@ type Finished struct {
 // Finish records the outcomes of rows from [Outbox.Read], and ends the transaction. It leaves out the rows that
 // someone has changed since, and all rows if the state names another log by now.
 func (o *Outbox) Finish(ctx context.Context, s State, rows []Row) (f Finished, err error) {
-	type failure struct {
-		Key     int64  `json:"key"`
-		Version uint32 `json:"version"`
-		Reason  string `json:"reason"`
-	}
-	var keys, versions, positions array
+	var stored, failed struct{ keys, versions array }
+	var positions array
 	var greatest uint64
-	failures := []failure{}
+	reasons := []string{}
 	for _, r := range rows {
 		switch {
 		case r.Error != "":
-			failures = append(failures, failure{r.key, r.xmin, o.storable(r.Error)})
+			failed.keys.add(r.key)
+			failed.versions.add(int64(r.xmin))
+			reasons = append(reasons, o.storable(r.Error))
 		case r.Position > 0:
-			keys.add(r.key)
-			versions.add(int64(r.xmin))
+			stored.keys.add(r.key)
+			stored.versions.add(int64(r.xmin))
 			positions.add(int64(r.Position))
 			greatest = max(greatest, r.Position)
 		}
 	}
-	if greatest == 0 && len(failures) == 0 {
+	if greatest == 0 && len(reasons) == 0 {
 		return f, o.End(ctx)
 	}
-	failed, err := json.Marshal(failures)
+	reasonsJSON, err := json.Marshal(reasons)
 	if err != nil {
 		return f, o.fail(err)
 	}
-	finish := finishWaiting
+	finish := strings.ReplaceAll(finishWaiting, "{key}", "id")
 	if s.HasLost {
-		finish = finishLost
+		finish = strings.ReplaceAll(finishLost, "{key}", "sent_id")
 	}
 	var batch pgconn.Batch
-	values := parameters(s.Log, greatest, keys, versions, positions, string(failed))
-	batch.ExecParams(o.tables.fill(outcomes+finish+summary), values, nil, nil, nil)
+	values := parameters(s.Log, greatest, stored.keys, stored.versions, positions, failed.keys, failed.versions, string(reasonsJSON))
+	batch.ExecParams(o.tables.fill(lockState+finish+summary), values, nil, nil, nil)
 	results, err := o.commit(ctx, &batch)
 	if err != nil {
 		return f, err

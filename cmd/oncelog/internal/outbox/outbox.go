@@ -82,15 +82,16 @@ type State struct {
 
 const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;` +
 	// The server ends the transaction of a frozen relay, unless it's waiting to send or receive a part of a message.
-	`SET LOCAL idle_in_transaction_session_timeout = '15s'; SET LOCAL statement_timeout = '12s'; SET LOCAL lock_timeout = '5s';
+	`SET LOCAL idle_in_transaction_session_timeout = '15s'; SET LOCAL statement_timeout = '12s';
 	SET LOCAL tcp_keepalives_idle = 10; SET LOCAL tcp_keepalives_interval = 5; SET LOCAL tcp_keepalives_count = 3;` +
+	// The relay gives way before deadlock_timeout, which could abort the user's migration instead.
+	`SET LOCAL lock_timeout = '500ms';` +
 	// A lost commit only causes duplicates, so it needn't wait for a disk or a replica.
 	`SET LOCAL synchronous_commit = off;` +
 	// With this, a policy causes an error, instead of hiding rows.
 	`SET LOCAL row_security = off;` +
 	// The statistics of a table that is usually empty would make the planner scan a whole backlog for each batch.
-	`SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off;
-	SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; SET LOCAL jit = off;` + readAnyBytes
+	`SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;` + readAnyBytes
 
 // readAnyBytes is for a database without an encoding, which can contain invalid UTF-8. If the server checked
 // that, one row would fail each batch.
@@ -101,8 +102,7 @@ func (o *Outbox) Begin(ctx context.Context) (State, error) {
 	if err := o.connect(ctx); err != nil {
 		return State{}, err
 	}
-	const lockClass = 0x6f6e6365 // "once"
-	lock := fmt.Sprintf("pg_try_advisory_xact_lock(%d, %d)", lockClass, crc32.ChecksumIEEE([]byte(o.Name()))>>1)
+	lock := "pg_try_advisory_xact_lock(" + o.lockKeys() + ")"
 	results, err := o.conn.Exec(ctx, o.tables.fill(begin+`SELECT current_setting('transaction_read_only');
 		SELECT version, log, position, EXISTS (SELECT FROM {sent} WHERE position IS NULL), `+lock+` FROM {state}`)).ReadAll()
 	if err != nil {
@@ -121,6 +121,12 @@ func (o *Outbox) Begin(ctx context.Context) (State, error) {
 	}
 	position, _ := strconv.ParseUint(string(row[2]), 10, 64) // With 0, all sent rows count as lost.
 	return State{Log: string(row[1]), Position: position, HasLost: row[3][0] == 't', HasLock: row[4][0] == 't'}, nil
+}
+
+// lockKeys returns the two keys of the advisory lock, with a comma between them.
+func (o *Outbox) lockKeys() string {
+	const class = 0x6f6e6365 // "once"
+	return fmt.Sprintf("%d, %d", class, crc32.ChecksumIEEE([]byte(o.Name()))>>1)
 }
 
 // createState inserts the state's row, and begins another transaction. The schema leaves that to the

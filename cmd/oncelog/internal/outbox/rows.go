@@ -35,8 +35,9 @@ const largestPayload = oncelog.MaxPayloadBytes * 3 / 2
 
 // The queues select the first $1 rows that wait.
 const (
-	waitingRows = `SELECT id AS key, xmin, * FROM {outbox} WHERE error IS NULL ORDER BY id LIMIT $1`
-	lostRows    = `SELECT sent_id AS key, xmin, * FROM {sent} WHERE position IS NULL ORDER BY position, sent_id LIMIT $1`
+	columns     = `xmin, id, topic, event_id, "timestamp", source, payload, payload_bytes`
+	waitingRows = `SELECT id AS key, ` + columns + ` FROM {outbox} WHERE error IS NULL ORDER BY id LIMIT $1`
+	lostRows    = `SELECT sent_id AS key, ` + columns + ` FROM {sent} WHERE position IS NULL ORDER BY position, sent_id LIMIT $1`
 )
 
 // Read returns the first rows that wait, in order. If the state has lost rows, it only returns those.

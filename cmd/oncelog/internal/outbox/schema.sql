@@ -8,7 +8,8 @@ CREATE TABLE {outbox} (
     "timestamp" timestamptz NOT NULL DEFAULT now(),
     source text NOT NULL DEFAULT current_database()
         CHECK (octet_length(source) BETWEEN 1 AND 255),
-    payload jsonb NOT NULL CHECK (jsonb_typeof(payload) = 'object'),
+    payload jsonb NOT NULL
+        CONSTRAINT payload_must_be_an_object CHECK (jsonb_typeof(payload) = 'object'),
     -- Why the relay has set the row aside. Set it to NULL to retry the row.
     error text,
     inserted_at timestamptz NOT NULL DEFAULT clock_timestamp(),

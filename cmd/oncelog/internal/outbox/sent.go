@@ -51,7 +51,7 @@ type Adoption struct {
 	Lost int
 	// IsDone reports whether this step has made the state name the new log.
 	IsDone bool
-	// ExpiredThrough is only set if IsDone is. It's the last lost position whose row has expired, or 0.
+	// ExpiredThrough is only set if IsDone is. It's the last position after the shared ones whose row has expired, or 0.
 	ExpiredThrough uint64
 }
 
@@ -62,7 +62,9 @@ func (o *Outbox) Adopt(ctx context.Context, s State, log string, shared uint64) 
 	c := o.newChange(s)
 	c.add(`UPDATE {sent} SET position = NULL, sent_at = now()
 		WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM {sent} WHERE position > $2 ORDER BY position LIMIT $3)) AND `+sameLog, shared, stepRows)
-	c.add(`UPDATE {state} SET log = $3, position = least(position, $2), expired_position = least(expired_position, $2)
+	// If no position is known to be shared, the expired rows may still have theirs.
+	c.add(`UPDATE {state} SET log = $3, position = least(position, $2),
+			expired_position = least(expired_position, coalesce(nullif($2, 0), expired_position))
 		WHERE log = $1 AND NOT EXISTS (SELECT FROM {sent} WHERE position > $2)`, shared, log)
 	results, err := c.commit(ctx)
 	if results == nil {
@@ -83,7 +85,7 @@ func (o *Outbox) Expire(ctx context.Context, s State, keep time.Duration) (more 
 	// Lost rows have no position, and rows that another relay has sent since the check have a greater one.
 	const isDue = `position <= $2 AND sent_at < now() - $3::bigint * interval '1 microsecond'`
 	first := `SELECT sent_id, sum(payload_bytes) OVER (ORDER BY sent_id) - payload_bytes AS earlier
-		FROM (SELECT * FROM {sent} ORDER BY sent_id LIMIT $4) AS oldest WHERE ` + isDue + ` AND ` + sameLog
+		FROM (SELECT sent_id, position, sent_at, payload_bytes FROM {sent} ORDER BY sent_id LIMIT $4) AS oldest WHERE ` + isDue + ` AND ` + sameLog
 	values := []any{s.Position, keep.Microseconds(), stepRows}
 	result := o.conn.ExecParams(ctx, o.tables.fill(first+` LIMIT 1`), append(parameters(s.Log), parameters(values...)...), nil, nil, nil).Read()
 	if result.Err != nil {
@@ -93,8 +95,10 @@ func (o *Outbox) Expire(ctx context.Context, s State, keep time.Duration) (more 
 		return false, o.End(ctx)
 	}
 	c := o.newChange(s)
-	c.add(`WITH deleted AS (
-			DELETE FROM {sent} WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM (`+first+`) AS due WHERE earlier < $5)) RETURNING position, payload_bytes)
+	// A user's transaction may have locked some rows, for example to erase a customer.
+	c.add(`WITH due AS (SELECT sent_id FROM (`+first+`) AS due WHERE earlier < $5),
+		unlocked AS (SELECT sent_id FROM {sent} WHERE sent_id = ANY (ARRAY (TABLE due)) FOR UPDATE SKIP LOCKED),
+		deleted AS (DELETE FROM {sent} WHERE sent_id = ANY (ARRAY (TABLE unlocked)) RETURNING position, payload_bytes)
 		UPDATE {state} SET expired_position = greatest(expired_position, (SELECT max(position) FROM deleted))
 		RETURNING (SELECT count(*) = $4 OR sum(payload_bytes) >= $5 FROM deleted)`, append(values, stepBytes)...)
 	results, err := c.commit(ctx)

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
-
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 )
 
 // Status describes the rows that aren't in the log. It has the JSON format of "oncelog relay status".
@@ -53,30 +50,4 @@ func (o *Outbox) Status(ctx context.Context) (s Status, err error) {
 	}
 	err = json.Unmarshal(row[1], &s)
 	return s, err
-}
-
-// OldTransaction is a transaction that keeps PostgreSQL from removing deleted rows.
-type OldTransaction struct {
-	// Process names the transaction's process for people.
-	Process string
-	// horizon tells the transactions of one process apart.
-	horizon string
-}
-
-// OldestTransaction returns the oldest transaction of another process, or the zero value if there is none.
-func (o *Outbox) OldestTransaction(ctx context.Context) (OldTransaction, error) {
-	// The senders for replicas belong to no database.
-	row, err := postgres.FirstRow(ctx, o.conn, `SELECT pid, usename, application_name, coalesce(backend_xmin, backend_xid)
-		FROM pg_stat_activity
-		WHERE coalesce(backend_xmin, backend_xid) IS NOT NULL AND coalesce(datname = current_database(), true)
-		AND usename IS NOT NULL AND pid <> pg_backend_pid()
-		ORDER BY greatest(age(backend_xmin), age(backend_xid)) DESC, backend_xid IS NULL, pid LIMIT 1`)
-	if err != nil {
-		return OldTransaction{}, o.fail(err)
-	}
-	if row == nil {
-		return OldTransaction{}, nil
-	}
-	process := fmt.Sprintf("process %s (user %s, application %s)", row[0], row[1], cmp.Or(row[2], "unknown"))
-	return OldTransaction{Process: process, horizon: row[3]}, nil
 }

@@ -62,10 +62,12 @@ func (t tables) fill(sql string) string {
 }
 
 // MissingError means that one of the tables doesn't exist.
-type MissingError struct{ Table string }
+type MissingError struct{ Database, Table string }
 
 // Error names the table.
-func (e *MissingError) Error() string { return "the table " + e.Table + " doesn't exist" }
+func (e *MissingError) Error() string {
+	return "the database " + e.Database + " has no table " + e.Table
+}
 
 // findTables returns the tables with their schema.
 func findTables(ctx context.Context, conn *pgconn.PgConn, outbox postgres.Table) (tables, error) {
@@ -84,10 +86,14 @@ func findTables(ctx context.Context, conn *pgconn.PgConn, outbox postgres.Table)
 
 func find(ctx context.Context, conn *pgconn.PgConn, table postgres.Table) (pgx.Identifier, error) {
 	name, exists, err := table.Find(ctx, conn)
-	if err == nil && !exists {
-		return nil, &MissingError{postgres.TableText(name)}
+	if exists || err != nil {
+		return name, err
 	}
-	return name, err
+	database, err := postgres.FirstRow(ctx, conn, "SELECT current_database()")
+	if err != nil {
+		return nil, err
+	}
+	return nil, &MissingError{database[0], postgres.TableText(name)}
 }
 
 // grants returns the statements that let a role run a relay.

@@ -92,7 +92,8 @@ func (r *Relay) publish(ctx context.Context, b *batch) error {
 func (r *Relay) handleRejection(b *batch, err error) error {
 	var status int
 	var faults map[int][]oncelog.FieldError
-	if problem, ok := errors.AsType[*wire.Problem](err); ok {
+	problem, isResponse := errors.AsType[*wire.Problem](err)
+	if isResponse {
 		status = problem.Status
 		faults = wire.ErrorsByEvent(problem.Errors)
 		maps.DeleteFunc(faults, func(i int, _ []oncelog.FieldError) bool { return i < 0 || i >= len(b.rows) })
@@ -101,6 +102,10 @@ func (r *Relay) handleRejection(b *batch, err error) error {
 	case status == http.StatusUnprocessableEntity && len(faults) > 0:
 		for i, fields := range faults {
 			b.rows[i].Error = faultsReason(fields)
+		}
+		if len(problem.Errors) >= wire.MaxFaults {
+			// A response lists no more faults than this, so a larger batch would only cost time.
+			r.size.rows = slices.Max(slices.Collect(maps.Keys(faults))) + 1
 		}
 	case status == http.StatusRequestEntityTooLarge && len(b.rows) == 1:
 		b.rows[0].Error = proxyReason(b.bytes)

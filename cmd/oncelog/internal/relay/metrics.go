@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,22 +30,25 @@ const scrapeTimeout = 8 * time.Second
 // that fails, so they are never stale.
 func (r *Relay) Metrics() http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(collector{r})
+	registry.MustRegister(&collector{relay: r})
 	// Each scrape takes a connection to the user's database.
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
 }
 
-type collector struct{ relay *Relay }
+type collector struct {
+	relay     *Relay
+	isFailing atomic.Bool
+}
 
 // Describe implements [prometheus.Collector].
-func (collector) Describe(all chan<- *prometheus.Desc) {
+func (*collector) Describe(all chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{sentRows, waitingRows, oldestRow, errorRows} {
 		all <- d
 	}
 }
 
 // Collect implements [prometheus.Collector].
-func (c collector) Collect(all chan<- prometheus.Metric) {
+func (c *collector) Collect(all chan<- prometheus.Metric) {
 	all <- prometheus.MustNewConstMetric(sentRows, prometheus.CounterValue, float64(c.relay.sent.Load()))
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
@@ -52,8 +56,12 @@ func (c collector) Collect(all chan<- prometheus.Metric) {
 	defer tables.Close()
 	s, err := tables.Status(ctx)
 	if err != nil {
-		return // The relay reports the database's errors.
+		if !c.isFailing.Swap(true) {
+			c.relay.Say("the metrics lack their gauges, which need a second connection to the database: %v", err)
+		}
+		return
 	}
+	c.isFailing.Store(false)
 	all <- prometheus.MustNewConstMetric(waitingRows, prometheus.GaugeValue, float64(s.Waiting))
 	all <- prometheus.MustNewConstMetric(oldestRow, prometheus.GaugeValue, s.OldestSeconds)
 	all <- prometheus.MustNewConstMetric(errorRows, prometheus.GaugeValue, float64(s.Errors))

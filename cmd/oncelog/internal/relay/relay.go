@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -19,15 +20,17 @@ type Options struct {
 	// Address and Table name the outbox.
 	Address postgres.Address
 	Table   postgres.Table
-	// Open returns a client for the cluster. The relay calls it again after its token was rejected.
+	// Open returns a client for the cluster. The relay calls it again if its token or its authority seems wrong.
 	Open func(...client.Option) (*client.Client, error)
+	// Targets names the nodes in messages.
+	Targets string
 	// Timeout is how long a node may be silent. It must not exceed [MaxTimeout].
 	Timeout time.Duration
 	// Keep is how long sent rows stay.
 	Keep time.Duration
 	// NewLog lets the relay start with a log that it doesn't know.
 	NewLog bool
-	// Say gets what people should know.
+	// Say gets what people should know. A scrape of the metrics calls it on another goroutine.
 	Say func(format string, args ...any)
 }
 
@@ -48,9 +51,10 @@ const (
 	idleInterval = 100 * time.Millisecond
 	// standbyInterval applies while another relay has the lock.
 	standbyInterval = 500 * time.Millisecond
-	// failedInterval is reached after a few failures in a row.
-	failedInterval = time.Second
 )
+
+// longestBackoff is the pause after several failures in a row.
+const longestBackoff = time.Second
 
 // Relay publishes the rows of an outbox.
 type Relay struct {
@@ -112,14 +116,15 @@ func (r *Relay) Run(ctx context.Context) error {
 		case err == nil:
 			r.reportSuccess()
 			backoff = busyInterval
+			sleep.For(ctx, interval-time.Since(begun))
 		case r.isFatal(err):
 			return err
 		default:
 			r.reportFailure(r.prepareRetry(err), begun)
-			interval = backoff
-			backoff = min(2*backoff, failedInterval)
+			r.upkeepAt = time.Time{} // It waits for the cluster without a transaction.
+			sleep.For(ctx, backoff)
+			backoff = min(2*backoff, longestBackoff)
 		}
-		sleep.For(ctx, interval-time.Since(begun))
 	}
 }
 
@@ -131,21 +136,29 @@ func (r *Relay) isFatal(err error) bool {
 	return !r.hasConnected && !postgres.MayPass(err) && !postgres.IsForbidden(err)
 }
 
-// prepareRetry rereads the token if a node has rejected it, and returns the reason for the wait.
+// prepareRetry rereads the token and the authority if one of them may be wrong, and returns the reason for the wait.
 func (r *Relay) prepareRetry(err error) error {
-	if !errors.Is(err, oncelog.ErrUnauthorized) && !errors.Is(err, oncelog.ErrForbidden) {
+	var remedy string
+	switch {
+	case !errors.As(err, new(clusterError)):
+		return err
+	case errors.Is(err, oncelog.ErrUnauthorized), errors.Is(err, oncelog.ErrForbidden):
+		remedy = "give --token-file a token that can publish and read all topics of the outbox"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		remedy = `give --ca-file what "oncelog secret ca" prints`
+	default:
 		return err
 	}
 	if unreadable := r.openClients(); unreadable != nil {
 		return clusterError{unreadable}
 	}
-	return fmt.Errorf("%w; give --token-file a token that can publish and read all topics of the outbox", err)
+	return fmt.Errorf("%w; %s", err, remedy)
 }
 
 // round does the work that is due, and returns the time from its start to the next round.
 func (r *Relay) round(ctx context.Context) (interval time.Duration, err error) {
 	if !time.Now().Before(r.upkeepAt) {
-		if err := r.transact(ctx, r.upkeep); err != nil {
+		if err := r.upkeep(ctx); err != nil {
 			return 0, err
 		}
 	}

@@ -31,6 +31,10 @@ type reports struct {
 	failingSince, waitsSaidAt time.Time
 	waitsFor                  string
 
+	// errors counts the rows that were set aside since errorsSince.
+	errors      int
+	errorsSince time.Time
+
 	// backlogAt is when the current backlog began or was last reported, or zero.
 	backlogAt time.Time
 
@@ -68,12 +72,7 @@ func (r *reports) reportSuccess() {
 
 // reportFinished reports the rows that a batch has set aside, and the progress of a backlog.
 func (r *reports) reportFinished(f outbox.Finished, total uint64, isBacklog bool) {
-	for _, row := range f.FirstErrors {
-		r.say("row %d is set aside: %s", row.ID, row.Error)
-	}
-	if more := f.Errors - len(f.FirstErrors); more > 0 {
-		r.say(`set aside %s; see "oncelog relay status"`, english.Count(more, "more row"))
-	}
+	r.reportErrors(f)
 	switch {
 	case !isBacklog:
 		r.backlogAt = time.Time{}
@@ -85,10 +84,26 @@ func (r *reports) reportFinished(f outbox.Finished, total uint64, isBacklog bool
 	}
 }
 
+// reportErrors reports the first few rows of each period that are set aside.
+func (r *reports) reportErrors(f outbox.Finished) {
+	const shown = 10
+	if time.Since(r.errorsSince) >= repeatAfter {
+		r.errors, r.errorsSince = 0, time.Now()
+	}
+	room := max(shown-r.errors, 0)
+	for _, row := range f.FirstErrors[:min(len(f.FirstErrors), room)] {
+		r.say("row %d is set aside: %s", row.ID, row.Error)
+	}
+	if r.errors <= shown && r.errors+f.Errors > shown {
+		r.say(`more rows are set aside; see "oncelog relay status"`)
+	}
+	r.errors += f.Errors
+}
+
 // reportResent reports when the last lost row is done.
 func (r *reports) reportResent(s outbox.State) {
 	if r.isResending && !s.HasLost {
-		r.say("finished resending the lost rows")
+		r.say("finished resending")
 	}
 	r.isResending = s.HasLost
 }

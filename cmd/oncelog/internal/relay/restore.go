@@ -42,7 +42,7 @@ func (r *Relay) check(ctx context.Context, s outbox.State) (*logChange, error) {
 	case isAhead:
 		return nil, &OtherLogError{s.Log, ahead.Log}
 	case err != nil:
-		return nil, clusterError{err}
+		return nil, clusterError{fmt.Errorf("check the log at %s: %w", r.Targets, err)}
 	case totals.Log != s.Log:
 		return &logChange{totals.Log, s.Position}, nil // The first log, or a restore that has lost no row.
 	}
@@ -66,14 +66,19 @@ func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
 		return err
 	}
 	r.hasAdopted = true
+	r.isResending = s.Log != "" || r.lost > 0
 	switch lost := english.Count(r.lost, "row"); {
-	case s.Log == "" && r.lost == 0:
+	case !r.isResending: // It's the first log.
 	case c.shared == 0:
 		r.Say("switched to the log %s; resending %s", c.log, lost)
 	default:
 		r.Say("the log was restored or recovered, and is now %s; resending %s from after position %d", c.log, lost, c.shared)
 	}
-	if step.ExpiredThrough > 0 {
+	switch {
+	case step.ExpiredThrough == 0:
+	case c.shared == 0: // The new log may well have these events.
+		r.Say("rows that were sent longer than --keep ago have expired, and aren't resent")
+	default:
 		r.Say("warning: the log has lost events whose rows have already expired, between positions %d and %d; "+
 			"publish them from your own tables, and make --keep longer than the age of your backups", c.shared+1, step.ExpiredThrough)
 	}
@@ -85,19 +90,30 @@ func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
 const upkeepInterval = 3 * time.Second
 
 // upkeep checks the log, and then deletes expired rows. It doesn't need the lock, which a frozen relay may have.
-func (r *Relay) upkeep(ctx context.Context, s outbox.State) error {
-	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
-	defer cancel()
-	change, err := r.check(requests, s)
+// No transaction is open during the check, so an outage of the cluster takes no connection from a pooler.
+func (r *Relay) upkeep(ctx context.Context) error {
+	var checked outbox.State
+	err := r.transact(ctx, func(_ context.Context, s outbox.State) error {
+		checked = s
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	if change != nil {
-		return r.adopt(ctx, s, change)
+	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
+	defer cancel()
+	change, err := r.check(requests, checked)
+	if err != nil {
+		return err
 	}
-	more, err := r.outbox.Expire(ctx, s, r.Keep)
-	if err == nil && !more {
-		r.upkeepAt = time.Now().Add(upkeepInterval)
-	}
-	return err
+	return r.transact(ctx, func(ctx context.Context, _ outbox.State) error {
+		if change != nil {
+			return r.adopt(ctx, checked, change)
+		}
+		more, err := r.outbox.Expire(ctx, checked, r.Keep)
+		if err == nil && !more {
+			r.upkeepAt = time.Now().Add(upkeepInterval)
+		}
+		return err
+	})
 }

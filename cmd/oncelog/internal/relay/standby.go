@@ -45,7 +45,12 @@ func (r *Relay) mayWork(ctx context.Context, s outbox.State) (bool, error) {
 	case w.since.IsZero() || rows[0].Event.Key() != w.first:
 		w.first, w.since = rows[0].Event.Key(), w.lookedAt
 	case w.lookedAt.Sub(w.since) >= frozenAfter:
-		r.Say("another relay has the lock, but row %d has been first for %s; continuing without the lock", rows[0].ID, frozenAfter)
+		holder, err := r.outbox.LockHolder(ctx)
+		if holder == "" {
+			return false, err
+		}
+		r.Say("another relay has the lock, in the database's process %s, but row %d has been first for %s; continuing without the lock",
+			holder, rows[0].ID, frozenAfter)
 		w.isOver = true
 	}
 	return w.isOver, nil

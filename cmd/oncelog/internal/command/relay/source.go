@@ -26,7 +26,7 @@ func (s *source) declareTable(flags *pflag.FlagSet) {
 
 func (s *source) parse() (postgres.Address, postgres.Table, error) {
 	if !postgres.IsURL(s.from) {
-		return "", postgres.Table{}, cli.Usagef("--from needs the URL of a database, such as postgres://relay@db.example.com/shop")
+		return "", postgres.Table{}, cli.Usagef("--from needs the URL of a database, such as postgres://db.example.com/shop")
 	}
 	address, err := postgres.ParseAddress(s.from)
 	if err != nil {

@@ -222,9 +222,7 @@ func (n *Node) failed() error {
 // opened. ctx bounds the wait for requests.
 func (n *Node) shutdown(ctx context.Context) error {
 	n.consumers.Stop()
-	if err := n.api.Shutdown(ctx); err != nil {
-		n.config.Logger.Warn("requests were cut off", "error", err)
-	}
+	n.finishRequests(ctx)
 	n.recordStart()
 	n.recordTime()
 	n.closed.Store(true)
@@ -235,6 +233,17 @@ func (n *Node) shutdown(ctx context.Context) error {
 	uncopied := n.copyTheRest()
 	n.handOverBeforeStop()
 	return errors.Join(uncopied, n.stopParts(ctx))
+}
+
+// finishRequests closes the API, and waits for the requests in progress until ctx ends.
+func (n *Node) finishRequests(ctx context.Context) {
+	// A busy node's queue can hold more work than there is time for, and a 429 is better than a broken
+	// connection. The second half of the time is for the batches that have left the queue.
+	deadline, _ := ctx.Deadline()
+	defer time.AfterFunc(time.Until(deadline)/2, n.proposer.RejectWaiting).Stop()
+	if err := n.api.Shutdown(ctx); err != nil {
+		n.config.Logger.Warn("requests were cut off", "error", err)
+	}
 }
 
 // handOverBeforeStop passes leadership to another voter, if there is one. It takes no context, because the last

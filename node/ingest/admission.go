@@ -160,6 +160,23 @@ func (p *Proposer) limitWait(first *Piece) *time.Timer {
 	})
 }
 
+// RejectWaiting rejects the admitted requests of which nothing has left the queue, so that a stopping node can finish
+// the others. Without a leader or disk space, they keep waiting, as in limitWait.
+func (p *Proposer) RejectWaiting() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, q := range p.queues() {
+		q.pieces = slices.DeleteFunc(q.pieces, func(first *Piece) bool {
+			if !first.mayBeRejected || p.obstacle != nil {
+				return false
+			}
+			p.turnAway(q, first, time.Now())
+			return true
+		})
+	}
+	p.wake()
+}
+
 // rejectLate rejects the waiting requests that would time out even if they left now, judging by a batch that has just
 // taken some time, and shown some pace. The caller must hold mu, and then call wake.
 func (p *Proposer) rejectLate(q *queue, trip time.Duration, pace rate, now time.Time) {

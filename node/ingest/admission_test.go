@@ -314,6 +314,21 @@ func TestASlowBatchDoesNotRejectTheSmallerOnesBehindIt(t *testing.T) {
 	})
 }
 
+func TestAStoppingNodeRejectsOnlyWhatStillWaits(t *testing.T) {
+	t.Parallel()
+	simulate(t, reads900, func(t *testing.T, s *scene) {
+		batches := s.burst(4, shape{events: 4, eventBytes: 29_000}) // 1.1 s each
+		time.Sleep(500 * time.Millisecond)
+		for _, p := range s.nodes {
+			p.RejectWaiting()
+		}
+		begun := time.Now()
+		s.sending.Wait()
+		require.Equal(t, results{stored: 1, rejected: 3}, resultsOf(batches...))
+		require.Less(t, time.Since(begun), time.Second)
+	})
+}
+
 func TestMaximalRequestsDoNotTakeTurns(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)

@@ -94,6 +94,16 @@ func TestOneStallIsNoOverload(t *testing.T) {
 	})
 }
 
+func TestAStallOfAQuietNodeIsNoOverload(t *testing.T) {
+	forSeeds(t, 20, func(t *testing.T, d dice) {
+		s := startScene(t, hardware{sync: time.Millisecond, applyRate: 8 << 20}, 1+d.IntN(3))
+		s.stall.Add(int64(requestTimeout/2 + d.duration(requestTimeout/4)))
+		webhooks := s.probe(d, webhook, 60, 2*time.Second)
+		s.stop()
+		assert.Equal(t, results{stored: len(webhooks)}, resultsOf(webhooks...))
+	})
+}
+
 // The state machine's rate is only measured for large entries, and small promises soon end whatever it is.
 func TestSmallPromisesAreAcceptedNextToSlowBulk(t *testing.T) {
 	forSeeds(t, 5, func(t *testing.T, d dice) {

@@ -78,3 +78,16 @@ func TestWarningsAboutRefundsReadNoChargesOfOtherGroups(t *testing.T) {
 	s.store("refund", "ticket", "2026-12-01", `{"customer":8,"usd":-1}`)
 	require.Contains(t, run(refund+"c8"), `("ticket") may already refund`)
 }
+
+func TestAManualRefundIsRecognizedByItsKeyWhateverItsFields(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	s := shop{t, "--targets=" + address}
+	s.run("meter create customers -t usage,refund --sum usd --by customer", cli.ExitGood)
+	s.run("meter create models -t usage,refund --sum usd --by model", cli.ExitGood)
+	s.store("usage", "a", "2026-12-01", `{"customer":"c","model":"large","usd":5}`)
+	s.store("usage", "b", "2026-12-01", `{"customer":"c","model":"large","usd":5}`)
+	s.store("refund", "a/cancel", "2026-12-01", `{"customer":"c","model":"goodwill","usd":-2}`)
+	require.NotContains(t, s.run("refund -t usage --event-id b --dry-run", cli.ExitGood), "may already refund")
+	require.Contains(t, s.run("meter create new -t usage,refund --sum usd --by model --where model!=large", cli.ExitGood), "but not its charge")
+}

@@ -19,6 +19,7 @@ func TestWrongUse(t *testing.T) {
 		"clutser":                                `unknown command "clutser"; did you mean cluster?`,
 		"stat --targets http://h":                `unknown command "stat"; did you mean stats or status?`,
 		"relase":                                 `unknown command "relase"; the commands are `,
+		"erasure":                                `unknown command "erasure"; did you mean erasures?`,
 		"frobnicate":                             `unknown command "frobnicate"; the commands are aggregate, apply, audit, backup, bench, cluster, completion, config, consume`,
 		"serve extra":                            `unexpected argument "extra": oncelog serve accepts 0 arguments`,
 		"publish a b":                            `unexpected argument "b": oncelog publish accepts 1 argument,`,

@@ -21,6 +21,7 @@ var hints = map[string]string{
 	"oncelog nodes":          statusHint,
 	"oncelog cluster status": statusHint,
 	"oncelog count":          `"oncelog aggregate" counts events`,
+	"oncelog replay":         `"oncelog consumers --help" shows how to process events again`,
 	"oncelog meter list":     metersHint,
 	"oncelog meter ls":       metersHint,
 	"oncelog get --id":       `name the event in arguments, as in "oncelog get 40061" or "oncelog get order A1"`,
@@ -49,12 +50,15 @@ func hintFor(cmd *cobra.Command, wrong string) string {
 	return ""
 }
 
-// suggestionsFor returns the subcommands whose names are similar to a wrong one. It returns none if one of them
-// is destructive, because the others would lead away from the command that was meant.
+// suggestionsFor returns the harmless subcommands whose names are similar to a wrong one. If a destructive one is
+// only a letter away, less similar names would lead away from what was meant.
 func suggestionsFor(parent *cobra.Command, wrong string) []string {
-	names := parent.SuggestionsFor(wrong)
-	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(destructive, name) }) {
-		return nil
+	isDestructive := func(name string) bool { return slices.Contains(destructive, name) }
+	strict := *parent
+	strict.SuggestionsMinimumDistance = 1
+	names := strict.SuggestionsFor(wrong)
+	if !slices.ContainsFunc(names, isDestructive) {
+		names = parent.SuggestionsFor(wrong)
 	}
-	return names
+	return slices.DeleteFunc(names, isDestructive)
 }

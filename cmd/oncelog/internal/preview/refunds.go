@@ -23,18 +23,57 @@ func RefundIDs(charge oncelog.Key) []string {
 	return []string{own, "/refund/" + charge.EventID, charge.EventID + "/cancel"}
 }
 
+// chargeNamedBy returns the event_id of the charge that a refund's event_id contains, or "".
+func chargeNamedBy(refundID string) string {
+	if id, ok := strings.CutPrefix(refundID, "/refund/"); ok {
+		return id
+	}
+	if id, ok := strings.CutSuffix(refundID, "/cancel"); ok {
+		return id
+	}
+	return ""
+}
+
 // PossibleCharges yields the events that some refunds with the same timestamp may belong to. A refund has the timestamp of its
-// charge, but so may all charges of a day. So if the refunds all have the same text in a field of by, the events must have it too.
+// charge, but so may all charges of a day. So PossibleCharges also uses the refunds' event_ids, or their fields in by.
 func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.Record, by []string) iter.Seq2[oncelog.Record, error] {
 	at := refunds[0].Timestamp
-	q := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond)}
-	for _, field := range by[:min(len(by), oncelog.MaxGroupFields)] {
-		// A refund copies its fields from the charge, except for the negative amounts.
-		if text := commonText(refunds, field); text != "" && text[0] != '-' {
-			q.Where = append(q.Where, quoted(field)+"="+quoted(text))
+	sameTime := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond)}
+	var queries []oncelog.Query
+	var unnamed []oncelog.Record
+	for _, r := range refunds {
+		q := sameTime
+		q.EventID = chargeNamedBy(r.EventID) // A person may have written this refund, with any fields.
+		if q.EventID == "" {
+			unnamed = append(unnamed, r)
+		} else {
+			queries = append(queries, q)
 		}
 	}
-	return log.Events(ctx, q, oncelog.Linearizable)
+	if unnamed != nil {
+		sameTime.Where = commonConditions(unnamed, by)
+		queries = append(queries, sameTime)
+	}
+	return func(yield func(oncelog.Record, error) bool) {
+		for _, q := range queries {
+			for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
+				if !yield(r, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
+// commonConditions returns a condition for each field of by in which all refunds have the same text.
+func commonConditions(refunds []oncelog.Record, by []string) (where []string) {
+	for _, field := range by[:min(len(by), oncelog.MaxGroupFields)] {
+		// A node's refund copies its fields from the charge, except for the negative amounts.
+		if text := commonText(refunds, field); text != "" && text[0] != '-' {
+			where = append(where, quoted(field)+"="+quoted(text))
+		}
+	}
+	return where
 }
 
 // commonText returns the text that the payloads of all events have in a field, or "" if there is none that fits into a group.

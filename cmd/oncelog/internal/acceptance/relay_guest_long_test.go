@@ -113,6 +113,26 @@ func TestABacklogMovesWithTheStatisticsOfAnEmptyOutbox(t *testing.T) {
 	require.Equal(t, "t", db.Query(`SELECT last_value BETWEEN 1000 AND 10000 FROM comparisons`))
 }
 
+// If the sent rows' statistics say the same, the planner must not search another index for each primary key.
+func TestSentRowsExpireWithTheStatisticsOfAnEmptyTable(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, _ := startNode(t)
+	const fill = `INSERT INTO oncelog_outbox_sent (id, topic, event_id, "timestamp", source, payload, position, sent_at)
+		SELECT n, 'order', n, now(), 'shop', '{}', 1, now() - interval '2 days' FROM generate_series(1, %d) AS n`
+	db.relay(url)
+	db.insert(1, 1)
+	db.awaitSent()
+	db.Query(`ALTER TABLE oncelog_outbox_sent SET (autovacuum_enabled = off)`)
+	db.Query(fmt.Sprintf(fill, 2000) + `; DELETE FROM oncelog_outbox_sent`)
+	db.Query(`ANALYZE oncelog_outbox_sent`)
+	db.Query(fmt.Sprintf(fill, 30_000))
+	db.Await("0", `SELECT count(*) FROM oncelog_outbox_sent`)
+	// The statistics follow with a delay.
+	db.Await("t", `SELECT n_tup_del >= 32000 FROM pg_stat_user_tables WHERE relname = 'oncelog_outbox_sent'`)
+	require.Equal(t, "t", db.Query(`SELECT sum(idx_scan) < 10000 FROM pg_stat_user_indexes WHERE indexrelname LIKE 'oncelog_outbox_sent_position%'`))
+}
+
 func TestARelayGivesWayToTheUsersTransactions(t *testing.T) {
 	t.Parallel()
 	db := newOutboxDB(t)

@@ -3,6 +3,7 @@
 package acceptance
 
 import (
+	"crypto/rand"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -38,7 +39,7 @@ func (r *restorable) restore() string {
 	t := r.front.t
 	dir := filepath.Join(t.TempDir(), "n1")
 	good(t, "", "backup", "restore", r.backup, "--data-dir", dir)
-	url := startCommand(t, append(serveArgs(dir), "--cluster-name=restored")...).err.Find(t, `serves (http://[0-9.:]+);`)
+	url := startCommand(t, append(serveArgs(dir), "--cluster-name="+strings.ToLower(rand.Text()))...).err.Find(t, `serves (http://[0-9.:]+);`)
 	await(t, cli.ExitGood, ``, "stats", "--targets="+url)
 	return url
 }
@@ -74,7 +75,7 @@ func TestAWaitingBatchDoesNotOvertakeTheLostRows(t *testing.T) {
 	})
 	r.insert(7, 8)
 	r.requireLog(restored, "1 2 3 4 5 6 7 8")
-	relay.err.Find(t, `the log was restored or recovered, and is now \S+; resending 3 rows from after position 3\n(.*\n)*finished resending`)
+	relay.err.Find(t, `the log was restored or recovered, and is now \S+; resending the rows from after position 3\n(.*\n)*finished resending`)
 }
 
 // One relay gets its receipts from the old log after another has switched to the restored log.

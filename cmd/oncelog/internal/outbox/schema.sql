@@ -33,7 +33,8 @@ CREATE TABLE {sent} (
     payload_bytes integer
         GENERATED ALWAYS AS (octet_length(payload::text)) STORED
 );
-CREATE INDEX ON {sent} (position, sent_id);
+CREATE INDEX ON {sent} (position) WHERE position IS NOT NULL;
+CREATE INDEX ON {sent} (position, sent_id) WHERE position IS NULL;
 
 -- What the relay knows about the log. It inserts the only row itself.
 CREATE TABLE {state} (

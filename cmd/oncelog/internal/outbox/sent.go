@@ -47,8 +47,6 @@ const stepRows = 10_000
 
 // Adoption is the result of one step of [Outbox.Adopt].
 type Adoption struct {
-	// Lost is how many rows this step has marked as lost.
-	Lost int
 	// IsDone reports whether this step has made the state name the new log.
 	IsDone bool
 	// ExpiredThrough is only set if IsDone is. It's the last position after the shared ones whose row has expired, or 0.
@@ -62,15 +60,13 @@ func (o *Outbox) Adopt(ctx context.Context, s State, log string, shared uint64) 
 	c := o.newChange(s)
 	c.add(`UPDATE {sent} SET position = NULL, sent_at = now()
 		WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM {sent} WHERE position > $2 ORDER BY position LIMIT $3)) AND `+sameLog, shared, stepRows)
-	// If no position is known to be shared, the expired rows may still have theirs.
-	c.add(`UPDATE {state} SET log = $3, position = least(position, $2),
-			expired_position = least(expired_position, coalesce(nullif($2, 0), expired_position))
+	c.add(`UPDATE {state} SET log = $3, position = least(position, $2), expired_position = least(expired_position, $2)
 		WHERE log = $1 AND NOT EXISTS (SELECT FROM {sent} WHERE position > $2)`, shared, log)
 	results, err := c.commit(ctx)
 	if results == nil {
 		return Adoption{}, err
 	}
-	a := Adoption{Lost: int(results[1].CommandTag.RowsAffected()), IsDone: results[2].CommandTag.RowsAffected() > 0}
+	a := Adoption{IsDone: results[2].CommandTag.RowsAffected() > 0}
 	if expired, _ := strconv.ParseUint(string(results[0].Rows[0][1]), 10, 64); a.IsDone && expired > shared {
 		a.ExpiredThrough = expired
 	}

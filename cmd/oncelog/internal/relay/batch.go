@@ -73,12 +73,12 @@ func (b *batch) isLarge() bool { return len(b.rows) == fullSize.rows || b.bytes 
 // publish sends a batch once, and gives its rows their outcomes, as far as they are known. It returns an
 // error if the relay must wait.
 func (r *Relay) publish(ctx context.Context, b *batch) error {
-	if len(b.rows) == 0 {
-		return nil
-	}
-	receipts, err := r.publisher.PublishBatch(ctx, b.events)
-	if err != nil {
-		return r.handleRejection(b, err)
+	var receipts []oncelog.Receipt
+	if len(b.rows) > 0 { // All rows may have been invalid.
+		var err error
+		if receipts, err = r.publisher.PublishBatch(ctx, b.events); err != nil {
+			return r.handleRejection(b, err)
+		}
 	}
 	for i, receipt := range receipts {
 		b.rows[i].Position = receipt.ID

@@ -38,8 +38,6 @@ type reports struct {
 	// backlogAt is when the current backlog began or was last reported, or zero.
 	backlogAt time.Time
 
-	// lost counts the rows that an unfinished adoption has marked.
-	lost                    int
 	hasAdopted, isResending bool
 
 	// suspect was the oldest transaction at suspectAt, after a slow poll. blamed is the last transaction that was reported.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
-	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // OtherLogError means that the cluster's log shares no event with the log that the relay knows.
@@ -61,18 +60,17 @@ func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
 	r.upkeepAt = time.Time{}
 	r.busyAt = time.Now()
 	step, err := r.outbox.Adopt(ctx, s, c.log, c.shared)
-	r.lost += step.Lost
 	if !step.IsDone {
 		return err
 	}
 	r.hasAdopted = true
-	r.isResending = s.Log != "" || r.lost > 0
-	switch lost := english.Count(r.lost, "row"); {
-	case !r.isResending: // It's the first log.
+	r.isResending = s.Log != ""
+	switch {
+	case s.Log == "": // It's the first log.
 	case c.shared == 0:
-		r.Say("switched to the log %s; resending %s", c.log, lost)
+		r.Say("switched to the log %s; resending all kept rows", c.log)
 	default:
-		r.Say("the log was restored or recovered, and is now %s; resending %s from after position %d", c.log, lost, c.shared)
+		r.Say("the log was restored or recovered, and is now %s; resending the rows from after position %d", c.log, c.shared)
 	}
 	switch {
 	case step.ExpiredThrough == 0:
@@ -82,7 +80,6 @@ func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
 		r.Say("warning: the log has lost events whose rows have already expired, between positions %d and %d; "+
 			"publish them from your own tables, and make --keep longer than the age of your backups", c.shared+1, step.ExpiredThrough)
 	}
-	r.lost = 0
 	return nil
 }
 

@@ -2,7 +2,6 @@ package client
 
 import (
 	"cmp"
-	"math"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -24,7 +23,7 @@ type sizer struct {
 	isFixed bool
 	// whole is how many events to request for all handlers together. It's never below least.
 	whole, least int
-	// eventTime is the geometric mean of recent events' durations, or 0 until one has ended.
+	// eventTime is how long recent events took on average, or 0 until one has ended.
 	eventTime time.Duration
 	// lastLanes is how many lanes the last claim had.
 	lastLanes int
@@ -47,13 +46,11 @@ func (s *sizer) notePace(events int, took time.Duration) {
 	s.whole = min(max(int(n), s.least), oncelog.MaxClaimEvents)
 }
 
-// noteEvent adds an event's duration to the mean. With a plain average, a few slow events would make the
-// claims for a lane of quick events so small that the lane mostly waits for the cluster.
+// noteEvent adds an event's duration to the average.
 func (s *sizer) noteEvent(took time.Duration) {
 	const memory = 32 // events
-	took = max(took, time.Millisecond)
-	mean := float64(cmp.Or(s.eventTime, took))
-	s.eventTime = time.Duration(math.Round(mean * math.Pow(float64(took)/mean, 1.0/memory)))
+	s.eventTime = cmp.Or(s.eventTime, took)
+	s.eventTime += (took - s.eventTime) / memory
 }
 
 // nextToOthers returns how many events to request while the worker has other claims, which leave some
@@ -68,7 +65,7 @@ func (s *sizer) nextToOthers(freeLanes int) int {
 	perLane := firstEvents
 	if s.eventTime > 0 {
 		// With nodes up to 0.11.0, a claim of one event would look like a retry.
-		perLane = max(int(batchTime/s.eventTime), 2)
+		perLane = max(int(batchTime/max(s.eventTime, time.Millisecond)), 2)
 	}
 	return min(s.whole, lanes*perLane)
 }

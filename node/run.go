@@ -25,6 +25,8 @@ const (
 	// movingTimeout is the part of requestsTimeout in which the node still accepts requests. After
 	// it, the node closes its port.
 	movingTimeout = 5 * time.Second
+	// finishTime is the end of requestsTimeout, which is for the batches that have already left the queue.
+	finishTime = 1500 * time.Millisecond
 	// drainPatience is how long a stopping node waits for a leader and a majority, to store events
 	// that it has acknowledged with a 202. It keeps waiting as long as events are being stored.
 	// Together with requestsTimeout and lastCopyTimeout, it is shorter than the timeouts in cluster/deploy.
@@ -237,10 +239,9 @@ func (n *Node) shutdown(ctx context.Context) error {
 
 // finishRequests closes the API, and waits for the requests in progress until ctx ends.
 func (n *Node) finishRequests(ctx context.Context) {
-	// A busy node's queue can hold more work than there is time for, and a 429 is better than a broken
-	// connection. The second half of the time is for the batches that have left the queue.
+	// A busy node's queue can hold more work than there is time for, and a 429 is better than a broken connection.
 	deadline, _ := ctx.Deadline()
-	defer time.AfterFunc(time.Until(deadline)/2, n.proposer.RejectWaiting).Stop()
+	defer time.AfterFunc(time.Until(deadline)-finishTime, n.proposer.RejectWaiting).Stop()
 	if err := n.api.Shutdown(ctx); err != nil {
 		n.config.Logger.Warn("requests were cut off", "error", err)
 	}

@@ -34,33 +34,28 @@ func chargeNamedBy(refundID string) string {
 	return ""
 }
 
-// PossibleCharges yields the events that some refunds with the same timestamp may belong to. A refund has the timestamp of its
-// charge, but so may all charges of a day. So PossibleCharges also uses the refunds' event_ids, or their fields in by.
+// PossibleCharges yields the events that some refunds with the same timestamp may belong to, some of them twice. A refund has
+// the timestamp of its charge, but so may all charges of a day. So it first looks at the events with the refunds' fields in by.
 func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.Record, by []string) iter.Seq2[oncelog.Record, error] {
 	at := refunds[0].Timestamp
-	sameTime := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond)}
-	var queries []oncelog.Query
-	var unnamed []oncelog.Record
-	for _, r := range refunds {
-		q := sameTime
-		q.EventID = chargeNamedBy(r.EventID) // A person may have written this refund, with any fields.
-		if q.EventID == "" {
-			unnamed = append(unnamed, r)
-		} else {
-			queries = append(queries, q)
-		}
-	}
-	if unnamed != nil {
-		sameTime.Where = commonConditions(unnamed, by)
-		queries = append(queries, sameTime)
-	}
 	return func(yield func(oncelog.Record, error) bool) {
-		for _, q := range queries {
-			for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
-				if !yield(r, err) || err != nil {
-					return
-				}
+		missing := make(map[string]bool)
+		for _, r := range refunds {
+			if id := chargeNamedBy(r.EventID); id != "" {
+				missing[id] = true
 			}
+		}
+		q := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond), Where: commonConditions(refunds, by)}
+		for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
+			delete(missing, r.EventID)
+			if !yield(r, err) || err != nil {
+				return
+			}
+		}
+		// A person may have written a refund that names its charge, but has other fields.
+		if len(missing) > 0 && q.Where != nil {
+			q.Where = nil
+			log.Events(ctx, q, oncelog.Linearizable)(yield)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.
 	}
 }
 
-// commonConditions returns a condition for each field of by in which all refunds have the same text.
+// commonConditions returns a condition for each field of by whose text is the same in all refunds.
 func commonConditions(refunds []oncelog.Record, by []string) (where []string) {
 	for _, field := range by[:min(len(by), oncelog.MaxGroupFields)] {
 		// A node's refund copies its fields from the charge, except for the negative amounts.

@@ -63,10 +63,10 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	good(t, "", strings.Fields("meter create funds --topic spent,refund --sum usd --by customer --grants bought "+target)...)
 	good(t, "", "publish", "--topic", "spent", `{"customer":"acme","usd":1}`, target)
 
-	// These commands need several nodes, a stopped one, a secret or rclone, so their own tests decode their JSON.
+	// These commands need several nodes, a stopped one, a secret, rclone or a database, so their own tests decode their JSON.
 	checked := []string{
 		"bench", "demo", "leave", "drain-journal", "token create", "token list", "token revoke",
-		"backup continuous", "backup replay", "backup restore",
+		"backup continuous", "backup replay", "backup restore", "relay status",
 	}
 	for _, tc := range [][2]string{
 		{"version", ""},

@@ -103,6 +103,7 @@ func TestARelayPublishesTheCommittedRowsUnchanged(t *testing.T) {
 	status = do(t, "", "relay", "status", db.from(), "--output=json")
 	require.Equal(t, cli.ExitFailed, status.status)
 	require.Regexp(t, `(?s)"waiting": 1,.*"oldest_seconds": [\d.]+,.*"errors": 0,.*"first_errors": \[\]`, status.out)
+	requireJSON(t, status.out, "relay status")
 	require.Contains(t, status.err, "over a minute")
 }
 

@@ -61,7 +61,7 @@ func TestSecretOfTheVariables(t *testing.T) {
 	t.Chdir(dir)
 	f := do(t, "", "secret", "token")
 	require.Equal(t, cli.ExitFailed, f.status)
-	require.Contains(t, f.err, "there is no file cluster.secret: name that of the cluster's secret")
+	require.Contains(t, f.err, "there is no file cluster.secret: give the file with the cluster's secret")
 	require.NotContains(t, f.err, "secret new", "a token of a new secret would be refused")
 
 	file := filepath.Join(dir, "ours.secret")

@@ -36,12 +36,16 @@ func coresNextTo(n int, w writes) *cores {
 }
 
 // readers each repeat a read of some steps.
-type readers struct{ count, steps int }
+type readers struct {
+	count, steps int
+	isList       bool
+}
 
 const testStep = 2 * time.Millisecond
 
 var (
 	largeTotal = readers{count: 8, steps: 1 << 30}
+	longLists  = readers{count: 8, steps: 1 << 30, isList: true}
 	smallCrowd = readers{count: 32, steps: 1}
 	// These outlast their first turn.
 	mediumCrowd = readers{count: 32, steps: smallSteps}
@@ -85,7 +89,7 @@ func coresUsed(t *testing.T, c *cores, builds bool, kinds ...readers) []float64 
 
 func (r readers) read(ctx context.Context, c *cores, step func() error) {
 	for ctx.Err() == nil {
-		p := pacer{cores: c}
+		p := pacer{cores: c, isList: r.isList}
 		for done := 0; done < r.steps && p.run(ctx, step) == nil; done++ {
 		}
 		p.pause()
@@ -109,7 +113,7 @@ func TestReadsGetTheCoresThatWritesLeave(t *testing.T) {
 		"bulk, one core":             {1, bulkWrites, 0.2},
 		"bulk in a few huge entries": {2, hugeEntries, 0.4},
 	} {
-		for kind, r := range map[string]readers{"large": largeTotal, "small": smallCrowd, "medium": mediumCrowd} {
+		for kind, r := range map[string]readers{"large": largeTotal, "lists": longLists, "small": smallCrowd, "medium": mediumCrowd} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
@@ -183,6 +187,10 @@ func TestNoKindOfReadStarvesAnother(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			used := coresUsed(t, coresNextTo(2, w), false, largeTotal, smallCrowd)
 			require.InEpsilonSlice(t, []float64{budget / 2, budget / 2}, used[:2], 0.05)
+			used = coresUsed(t, coresNextTo(2, w), false, largeTotal, longLists)
+			require.InEpsilonSlice(t, []float64{budget / 2, budget / 2}, used[:2], 0.05)
+			used = coresUsed(t, coresNextTo(2, w), false, largeTotal, longLists, smallCrowd)
+			require.InEpsilonSlice(t, []float64{budget / 4, budget / 4, budget / 2}, used[:3], 0.05)
 			used = coresUsed(t, coresNextTo(2, w), true, largeTotal, smallCrowd)
 			require.InEpsilonSlice(t, []float64{budget / 8, budget / 8, budget * 3 / 4}, used, 0.1)
 		})

@@ -20,6 +20,8 @@ const (
 // A pacer is only safe for concurrent use after becomeLarge.
 type pacer struct {
 	cores *cores
+	// isList is set if the read is a list of events, a long poll or a live stream.
+	isList bool
 	// steps counts up to smallSteps.
 	steps int
 	// expiry ends the small turn. It's nil before begin, and after pause.
@@ -31,7 +33,7 @@ type pacer struct {
 func (p *pacer) run(ctx context.Context, step func() error) error {
 	if p.isLarge() {
 		p.pause()
-		return p.cores.large.run(ctx, step)
+		return p.largeQueue().run(ctx, step)
 	}
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -41,6 +43,13 @@ func (p *pacer) run(ctx context.Context, step func() error) error {
 }
 
 func (p *pacer) isLarge() bool { return p.steps == smallSteps }
+
+func (p *pacer) largeQueue() *queue {
+	if p.isList {
+		return &p.cores.lists
+	}
+	return &p.cores.large
+}
 
 // begin takes a small turn, unless the read still has one.
 func (p *pacer) begin(ctx context.Context) error {

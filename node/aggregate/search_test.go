@@ -121,6 +121,7 @@ func TestASmallReadNeverWaitsBehindALargeOne(t *testing.T) {
 	buildColumns(t, r)
 	r.cores = newCores(3, func() uint64 { return 0 })
 	blockTurns(t, &r.cores.large)
+	blockTurns(t, &r.cores.lists)
 	blockTurns(t, &r.cores.builder)
 	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTimeDescending} {
 		var found []uint64
@@ -140,6 +141,34 @@ func TestASmallReadNeverWaitsBehindALargeOne(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		require.ErrorIs(t, r.Run(ctx, rowPerEvent, ignore), context.DeadlineExceeded)
+	})
+}
+
+func TestALongListNeverWaitsBehindALargeTotal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestRunner(t)
+		write(t, r.store, 20_000, 100, func(i int) oncelog.Event {
+			return oncelog.Event{
+				Topic: "usage", EventID: fmt.Sprint("more", i), Source: "test", Timestamp: time.Unix(int64(i), 0),
+				Payload: fmt.Appendf(nil, `{"n":"%0900d"}`, i),
+			}
+		})
+		// On a virtual clock, time only runs out if the list waits.
+		search := func(order oncelog.Order) (err error) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			for _, err = range r.Events(ctx, oncelog.Query{Where: []string{"n=-1"}, Order: order}) {
+			}
+			return err
+		}
+		for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByTimeDescending} {
+			r.cores = newCores(1, func() uint64 { return 0 })
+			blockTurns(t, &r.cores.large)
+			require.NoError(t, search(order))
+			blockTurns(t, &r.cores.lists)
+			require.ErrorAs(t, search(order), new(*oncelog.UnfinishedError), "the list is long")
+		}
 	})
 }
 
@@ -232,7 +261,7 @@ func TestNoTurnIsHeldWhileAClientReads(t *testing.T) {
 	r := newTestRunner(t)
 	requireNoTurn := func() {
 		var turns int
-		r.cores.update(func() { turns = r.cores.small.turns + r.cores.large.turns })
+		r.cores.update(func() { turns = r.cores.small.turns + r.cores.lists.turns })
 		require.Zero(t, turns)
 	}
 	// On a virtual clock, no small turn expires.

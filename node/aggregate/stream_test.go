@@ -61,7 +61,7 @@ func (s *servedRunner) search(t *testing.T, accept, parameters string, before ui
 	return time.Since(start)
 }
 
-// On a virtual clock, a search only takes time if it waits in the blocked queue of large reads.
+// On a virtual clock, a search only takes time if it waits in the blocked queue of long lists.
 func TestAStreamOrALongPollIsOneRead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -75,9 +75,15 @@ func TestAStreamOrALongPollIsOneRead(t *testing.T) {
 			}
 		})
 		r.cores = newCores(1, func() uint64 { return 0 })
-		blockTurns(t, &r.cores.large)
 		s := &servedRunner{Runner: r, newest: 3 * stride}
-		for accept, parameters := range map[string]string{"application/json": "&wait=5", "text/event-stream": ""} {
+		kinds := map[string]string{"application/json": "&wait=5", "text/event-stream": ""}
+		blockTurns(t, &r.cores.large)
+		for accept, parameters := range kinds {
+			assert.Zero(t, s.search(t, accept, parameters, 3*stride), "a long search as %s next to large totals", accept)
+		}
+
+		blockTurns(t, &r.cores.lists)
+		for accept, parameters := range kinds {
 			assert.Zero(t, s.search(t, accept, parameters, stride), "a short search as %s", accept)
 			assert.Positive(t, s.search(t, accept, parameters, 3*stride), "a long search as %s", accept)
 		}

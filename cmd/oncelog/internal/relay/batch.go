@@ -25,6 +25,8 @@ type batchSize struct {
 // fullSize has the largest request that the log stores completely or not at all.
 var fullSize = batchSize{rows: 10_000, bytes: 2_000_000}
 
+func (s *batchSize) grow() { s.rows = min(2*s.rows, fullSize.rows) }
+
 // batch is one request.
 type batch struct {
 	// rows has the row of each event.
@@ -41,9 +43,11 @@ func newBatch(rows []outbox.Row, limit int) *batch {
 	for i := range rows {
 		row := &rows[i]
 		event, err := eventOf(row)
-		if err == nil {
-			text, err = wire.AppendEvent(text[:0], &event)
+		if err != nil {
+			row.Error = invalidReason(row, err)
+			continue
 		}
+		text, err = wire.AppendEvent(text[:0], &event)
 		if err != nil {
 			row.Error = invalidReason(row, err)
 			continue
@@ -73,18 +77,19 @@ func (b *batch) isLarge() bool { return len(b.rows) == fullSize.rows || b.bytes 
 // publish sends a batch once, and gives its rows their outcomes, as far as they are known. It returns an
 // error if the relay must wait.
 func (r *Relay) publish(ctx context.Context, b *batch) error {
-	var receipts []oncelog.Receipt
-	if len(b.rows) > 0 { // All rows may have been invalid.
-		var err error
-		if receipts, err = r.publisher.PublishBatch(ctx, b.events); err != nil {
-			return r.handleRejection(b, err)
-		}
+	if len(b.rows) == 0 { // All rows were invalid.
+		r.size.grow()
+		return nil
+	}
+	receipts, err := r.publisher.PublishBatch(ctx, b.events)
+	if err != nil {
+		return r.handleRejection(b, err)
 	}
 	for i, receipt := range receipts {
 		b.rows[i].Position = receipt.ID
 		b.rows[i].Error = receiptReason(receipt)
 	}
-	r.size.rows = min(2*r.size.rows, fullSize.rows)
+	r.size.grow()
 	return nil
 }
 

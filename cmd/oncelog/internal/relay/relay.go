@@ -128,6 +128,11 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 }
 
+// clusterError is an error of the cluster. All other errors are the database's.
+type clusterError struct{ error }
+
+func (e clusterError) Unwrap() error { return e.error }
+
 // isFatal reports whether an error ends the relay. A wrong URL or a missing table only does that at the start.
 func (r *Relay) isFatal(err error) bool {
 	if errors.As(err, new(*OtherLogError)) {

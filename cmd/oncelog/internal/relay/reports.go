@@ -9,11 +9,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/english"
 )
 
-// clusterError is an error of the cluster. All other errors are the database's.
-type clusterError struct{ error }
-
-func (e clusterError) Unwrap() error { return e.error }
-
 const (
 	// quietFor hides the failures that a retry fixes, such as a closed connection or a change of leader.
 	quietFor = time.Second

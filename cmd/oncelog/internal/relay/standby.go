@@ -46,8 +46,11 @@ func (r *Relay) mayWork(ctx context.Context, s outbox.State) (bool, error) {
 		w.first, w.since = rows[0].Event.Key(), w.lookedAt
 	case w.lookedAt.Sub(w.since) >= frozenAfter:
 		holder, err := r.outbox.LockHolder(ctx)
-		if holder == "" {
+		if err != nil {
 			return false, err
+		}
+		if holder == "" { // The lock was just released, so the next round can take it.
+			return false, nil
 		}
 		r.Say("another relay has the lock, in the database's process %s, but row %d has been first for %s; continuing without the lock",
 			holder, rows[0].ID, frozenAfter)

@@ -51,7 +51,7 @@ The right define is for deployments. It can read all topics, create meters and
 consumers, and set schemas, but it can't remove anything.`,
 		Example: `  oncelog token create shop --can publish --topic 'order*' --out shop.token
   oncelog token create mailer --can consume --topic order
-  oncelog token create reports --can read --expires 2027-06-30T00:00:00Z`,
+  oncelog token create reports --can read --expires 2035-06-30T00:00:00Z`,
 		Args:    cli.MaxArgs(1),
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -79,7 +79,7 @@ consumers, and set schemas, but it can't remove anything.`,
 	cmd.Flags().IntVar(&s.Rate, "rate", 0,
 		"how many events the token can publish per second, through each node (default no limit)")
 	cmd.Flags().StringVar(&expires, "expires", "",
-		"when the token expires, such as 30d or 2027-06-30 (default in one year)")
+		"when the token expires, such as 30d or 2035-06-30 (default in one year)")
 	outVar(cmd.Flags(), &out)
 	cli.CompleteTopics(cmd, &q.Targets)
 	return cmd

@@ -233,6 +233,86 @@ func TestAnEventThatRetentionRemovesFromAClaimIsNotSkippedSilently(t *testing.T)
 	}
 }
 
+// Retention removes the events 2 and 3 while their jobs run. The worker then wants to give lane b back, but the node
+// can't tell that event 2 belongs to another lane.
+func TestJobsMayOutlastTheRetentionOfTheirEvents(t *testing.T) {
+	t.Parallel()
+	for name, events := range map[string]struct{ claimed, later []string }{
+		"a lane with another event": {[]string{"b"}, []string{"a"}},
+		"a finished lane":           {[]string{"c", "c"}, []string{"a", "b"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := withKeys(t, "a", "a", "b")
+				tm.publish(events.claimed...)
+				var jobs starts
+				w := tm.start(jobs.taking(func(e client.Delivery) time.Duration {
+					return map[uint64]time.Duration{2: time.Minute, 3: 3 * time.Second, 4: 4 * time.Second}[e.ID]
+				}))
+				time.Sleep(time.Second)
+				tm.publish(events.later...)
+				tm.trim("a")
+				tm.trim("b")
+				time.Sleep(2 * time.Minute)
+				require.NoError(t, w.stop())
+				require.Len(t, jobs.since(tm.begun), 3+len(events.claimed)+len(events.later))
+				require.Zero(t, tm.state().Lag)
+			})
+		})
+	}
+}
+
+// Event 2 is removed while its job runs, and lane b stays in the claim. That job must still be done.
+func TestALaneThatWaitsAtAGapHidesNoUnfinishedJob(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*teamWorker) error{
+		"crash":   func(w *teamWorker) error { w.crash(); return nil },
+		"stop":    func(w *teamWorker) error { w.cancel(); return w.ctx.Err() },
+		"failure": func(*teamWorker) error { return errOnce },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := withKeys(t, "a", "a", "b")
+				tm.mayLoseClaims = true
+				tm.publish("b")
+				tm.start(func(_ context.Context, w *teamWorker, e client.Delivery) error {
+					time.Sleep(map[uint64]time.Duration{2: time.Minute, 3: 3 * time.Second}[e.ID])
+					if e.ID == 2 {
+						return end(w)
+					}
+					return nil
+				})
+				time.Sleep(time.Second)
+				tm.publish("a")
+				tm.trim("a")
+				tm.trim("b")
+				time.Sleep(3 * time.Minute)
+				_, err := tm.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "next"})
+				require.ErrorIs(t, err, oncelog.ErrTrimmed)
+			})
+		})
+	}
+}
+
+// Retention only removes the finished event 3, so the node can count all open events. Lane b still waits in the claim.
+func TestALaneThatWaitsAtAGapStartsNoErasedJob(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a", "a", "b")
+		tm.publish("b", "b")
+		var jobs starts
+		w := tm.start(jobs.taking(func(e client.Delivery) time.Duration {
+			return map[uint64]time.Duration{2: time.Minute, 3: 3 * time.Second, 4: 10 * time.Second}[e.ID]
+		}))
+		time.Sleep(time.Second)
+		tm.trim("b")
+		time.Sleep(4 * time.Second)
+		tm.erase(5)
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, w.stop())
+		require.ElementsMatch(t, []uint64{1, 2, 3, 4}, jobs.since(tm.begun))
+	})
+}
+
 // Claims requests several batches together, and gives the later ones back after a slow one.
 func TestClaimsSkipsNoBatchThatRetentionHasRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -15,6 +15,8 @@ const (
 	claimTime = 2 * batchTime
 	// firstEvents is how many events to claim for a handler or a lane while nothing shows how long they take.
 	firstEvents = 4
+	// maxGrowth limits how much a claim's own events can enlarge the next claim. A few events can be quick by chance.
+	maxGrowth = 2
 )
 
 // sizer decides how many events a worker of [Consumer.Run] requests: about a [batchTime] of work.
@@ -68,4 +70,11 @@ func (s *sizer) nextToOthers(freeLanes int) int {
 		perLane = max(int(batchTime/max(s.eventTime, time.Millisecond)), 2)
 	}
 	return min(s.whole, lanes*perLane)
+}
+
+// after returns the fewest events to request with the ack of a claim, whose events took a total time. The next claim
+// usually has the same lanes. If those are quicker than the average, small claims would each cost them a round trip.
+func (s *sizer) after(events int, worked time.Duration) int {
+	perLane := time.Duration(events) * batchTime / max(worked, time.Millisecond)
+	return min(s.whole, int(perLane), maxGrowth*events)
 }

@@ -28,6 +28,8 @@ import (
 type team struct {
 	*lonely
 	begun time.Time
+	// roundTrip is the time that the network adds to each request.
+	roundTrip time.Duration
 	// mayLoseClaims allows a worker to warn that it has lost a claim.
 	mayLoseClaims bool
 	// losesReply, if set, decides after each request whether its response is lost.
@@ -134,7 +136,9 @@ func (w *teamWorker) RoundTrip(r *http.Request) (*http.Response, error) {
 	if w.isDead.Load() {
 		return nil, io.ErrUnexpectedEOF
 	}
+	time.Sleep(w.team.roundTrip / 2)
 	text, claimed, err := w.team.serve(r)
+	time.Sleep(w.team.roundTrip / 2)
 	if w.team.onClaim != nil && len(claimed.Events) > 0 {
 		w.team.onClaim(w, claimed)
 	}

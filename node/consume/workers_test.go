@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -74,6 +75,33 @@ func TestABusyWorkerHoldsAboutASecondOfWork(t *testing.T) {
 		started := len(jobs.since(tm.begun))
 		require.Greater(t, started, 1500, "the handlers are busy")
 		require.Less(t, int(claimed.Load()), started*5/4, "most events start in their first claim")
+	})
+}
+
+// Each claim costs a round trip. If the slow jobs decided the size of the hot key's claims, it would do 55 jobs a second.
+func TestAHotKeyStaysQuickNextToSlowJobs(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{Key: "source"}, 0, 1, 3*ms)
+		tm.roundTrip = 60 * ms
+		for i := range 400 {
+			tm.publish(append(slices.Repeat([]string{"hot"}, 9), "key"+strconv.Itoa(i))...)
+		}
+		sorter := newSorter(&tm.FSM.Consumers().Find("c").Settings)
+		hotLane := sorter.lane(&oncelog.Record{Event: oncelog.Event{Source: "hot"}})
+		var quick atomic.Int64
+		tm.start(func(_ context.Context, _ *teamWorker, e client.Delivery) error {
+			// Jobs that end at the same instant would leave their order to the scheduler.
+			length := time.Second + time.Duration(e.ID%97)*ms
+			if e.Lane == hotLane {
+				quick.Add(1)
+				length = 5 * ms
+			}
+			time.Sleep(length + time.Duration(e.ID))
+			return nil
+		})
+		const seconds = 20
+		time.Sleep(seconds * time.Second)
+		require.Greater(t, int(quick.Load())/seconds, 66)
 	})
 }
 

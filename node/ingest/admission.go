@@ -126,11 +126,15 @@ func (q *queue) hasBacklog(now time.Time) bool {
 func (p *Proposer) mostPromised(q *queue, timeout time.Duration, now time.Time) int64 {
 	// The last batch may have been tiny, or have waited for an election. Only the state machine can prove that it's slow,
 	// and it only measures large entries.
-	least := int64(blindBytes)
+	least, pace := int64(blindBytes), q.proven.recent(now)
 	if q == &p.large && p.ApplyRate.isConfirmed(now) {
-		least = p.ApplyRate.recent(now).bytesIn(lightTime, blindBytes)
+		applyRate := p.ApplyRate.recent(now)
+		least = applyRate.bytesIn(lightTime, blindBytes)
+		// The last batch may also have been lucky, so the state machine or the batch before it must confirm its pace.
+		// Either one is enough, because this node may be slower than the leader, and that batch may have been tiny.
+		pace = min(pace, max(applyRate, q.provenBefore.recent(now)))
 	}
-	return max(least, q.proven.recent(now).bytesIn(timeout/2, q.limit))
+	return max(least, pace.bytesIn(timeout/2, q.limit))
 }
 
 // hasRoom reports whether the leader needs the first piece of a queue. The caller must hold mu.

@@ -116,6 +116,44 @@ func TestSmallPromisesAreAcceptedNextToSlowBulk(t *testing.T) {
 	})
 }
 
+func TestOneQuickBatchDoesNotLetPromisesKeepSmallRequestsOut(t *testing.T) {
+	forSeeds(t, 10, func(t *testing.T, d dice) {
+		const length = 20 * time.Second
+		// All writes except one take as long as with reads900.
+		speedup := oneOf(d, 5, 10, 30)
+		s := startScene(t, hardware{sync: time.Millisecond, applyRate: speedup * reads900.applyRate}, 1)
+		s.slowdown.Store(int64(speedup - 1))
+		for range recentSamples {
+			s.publish(s.nodes[0], thousand, new(tally), time.Now())
+		}
+		for range 3 {
+			s.start(&client{shape: asyncThousand, timeout: requestTimeout, until: time.Now().Add(length)}, d.duration(time.Second))
+		}
+		time.AfterFunc(d.duration(length/2), func() { s.isLucky.Store(true) })
+		small := s.probe(d, single, 40, length)
+		s.stop()
+		// The quick write still raises the state machine's rate by up to a half, so the backlog can get close to the timeout.
+		assert.Greater(t, resultsOf(small...).share(), 0.75, "%+v", resultsOf(small...))
+	})
+}
+
+// Neither a tiny batch nor the state machine of a slow follower shows how fast the leader is.
+func TestAQuickLeaderGetsPromisesAfterOneSignOfSlowness(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t)
+	for firstNodeRate, before := range map[int]shape{0: webhook, reads900.applyRate: bulk} {
+		h := hardware{sync: 8 * time.Millisecond, applyRate: 4 << 20, firstNodeRate: firstNodeRate}
+		simulate(t, h, func(t *testing.T, s *scene) {
+			for _, request := range []shape{bulk, bulk, before, bulk} {
+				s.publish(s.nodes[0], request, new(tally), time.Now())
+			}
+			promises := s.burst(40, shape{events: bulk.events, eventBytes: bulk.eventBytes, isAsync: true}) // 3.2 s of work
+			s.sending.Wait()
+			assert.Equal(t, results{stored: len(promises)}, resultsOf(promises...), "%+v", h)
+		})
+	}
+}
+
 func TestAnOverloadDoesNotCollapse(t *testing.T) {
 	forSeeds(t, 12, func(t *testing.T, d dice) {
 		const length = time.Minute

@@ -55,6 +55,8 @@ type queue struct {
 	stored, lastStored int64
 	lastTrip           time.Duration
 	proven             datedRate
+	// provenBefore is the previous value of proven.
+	provenBefore datedRate
 	// overloadedAt is when an overload was last proved. retryAt is the turn of the last rejected client.
 	overloadedAt, retryAt time.Time
 	// begunAt is when the last batch left the queue.

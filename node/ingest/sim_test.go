@@ -58,6 +58,8 @@ type simCluster struct {
 	rates [3]ApplyRate
 	// stall is a time.Duration that delays the state machine's next write. slowdown adds a multiple of its time to each.
 	stall, slowdown atomic.Int64
+	// isLucky exempts the next write from slowdown, as if it found all of its pages in the cache.
+	isLucky atomic.Bool
 	// submitted counts the commands that a Sequencer has yet to finish.
 	submitted atomic.Int64
 
@@ -226,7 +228,11 @@ func (c *simCluster) write() {
 func (c *simCluster) apply() {
 	for first := range c.toApply {
 		group, bytes := groupOf(first, c.toApply)
-		took := c.timeToApply(bytes)*time.Duration(1+c.slowdown.Load()) + time.Duration(c.stall.Swap(0))
+		took := c.timeToApply(bytes)
+		if !c.isLucky.Swap(false) {
+			took *= time.Duration(1 + c.slowdown.Load())
+		}
+		took += time.Duration(c.stall.Swap(0))
 		time.Sleep(took)
 		c.busy.Add(int64(took))
 		c.noteApplied(bytes, took)

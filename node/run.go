@@ -25,7 +25,8 @@ const (
 	// movingTimeout is the part of requestsTimeout in which the node still accepts requests. After
 	// it, the node closes its port.
 	movingTimeout = 5 * time.Second
-	// finishTime is the end of requestsTimeout, which is for the batches that have already left the queue.
+	// finishTime is how long before the end of requestsTimeout the node rejects the requests that are still
+	// waiting in its queue. That leaves time to finish the requests that have begun.
 	finishTime = 1500 * time.Millisecond
 	// drainPatience is how long a stopping node waits for a leader and a majority, to store events
 	// that it has acknowledged with a 202. It keeps waiting as long as events are being stored.

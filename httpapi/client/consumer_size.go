@@ -16,7 +16,7 @@ const (
 	// firstEvents is how many events to claim for a handler or a lane while nothing shows how long they take.
 	firstEvents = 4
 	// maxGrowth limits how much a claim's own events can enlarge the next claim. A few events can be quick by chance.
-	maxGrowth = 2
+	maxGrowth = 4
 )
 
 // sizer decides how many events a worker of [Consumer.Run] requests: about a [batchTime] of work.
@@ -29,6 +29,8 @@ type sizer struct {
 	eventTime time.Duration
 	// lastLanes is how many lanes the last claim had.
 	lastLanes int
+	// freed is how many events to request at least for the lanes that have become free since the last request.
+	freed int
 }
 
 func newSizer(s *runSettings) sizer {
@@ -55,6 +57,13 @@ func (s *sizer) noteEvent(took time.Duration) {
 	s.eventTime += (took - s.eventTime) / memory
 }
 
+// noteEnd records the end of a claim, whose events took a total time. The next claim usually gets its lanes. If those
+// are quicker than the average, as a hot key's can be, small claims would each cost them a round trip.
+func (s *sizer) noteEnd(events int, worked time.Duration) {
+	inBatchTime := time.Duration(events) * batchTime / max(worked, time.Millisecond)
+	s.freed = max(s.freed, min(int(inBatchTime), maxGrowth*events))
+}
+
 // nextToOthers returns how many events to request while the worker has other claims, which leave some
 // lanes free. A lane's events run one after the other, so with events of 200 ms, a claim for one lane
 // should have 5, however many handlers there are.
@@ -69,12 +78,5 @@ func (s *sizer) nextToOthers(freeLanes int) int {
 		// With nodes up to 0.11.0, a claim of one event would look like a retry.
 		perLane = max(int(batchTime/max(s.eventTime, time.Millisecond)), 2)
 	}
-	return min(s.whole, lanes*perLane)
-}
-
-// after returns the fewest events to request with the ack of a claim, whose events took a total time. The next claim
-// usually has the same lanes. If those are quicker than the average, small claims would each cost them a round trip.
-func (s *sizer) after(events int, worked time.Duration) int {
-	perLane := time.Duration(events) * batchTime / max(worked, time.Millisecond)
-	return min(s.whole, int(perLane), maxGrowth*events)
+	return min(s.whole, max(lanes*perLane, s.freed))
 }

@@ -101,7 +101,7 @@ func TestAHotKeyStaysQuickNextToSlowJobs(t *testing.T) {
 		})
 		const seconds = 20
 		time.Sleep(seconds * time.Second)
-		require.Greater(t, int(quick.Load())/seconds, 66)
+		require.Greater(t, int(quick.Load())/seconds, 100)
 	})
 }
 

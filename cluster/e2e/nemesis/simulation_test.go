@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -37,6 +38,10 @@ func TestSimulation(t *testing.T) {
 	cpu := cpuTime()
 	isLong := testenv.Simulate(t, 3, func(t *testing.T, seed uint64) {
 		p := randomPlan(seed)
+		// "make simulate-bugs" doesn't spend a bug's time on seeds that can't find it.
+		if wanted := os.Getenv("ONCELOG_FEATURE"); wanted != "" && !slices.Contains(p.features, wanted) {
+			return
+		}
 		if os.Getenv(rig.MinutesVariable) == "" {
 			p.rounds, p.calm = shortRounds, 0
 		}

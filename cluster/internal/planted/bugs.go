@@ -15,8 +15,8 @@ var bugsFile string
 
 // bug is an entry of bugs.toml, which describes the fields.
 type bug struct {
-	Name, File, Old, New string
-	NeedsDisks           bool `toml:"needs-disks"`
+	Name, File, Old, New, Feature string
+	NeedsDisks                    bool `toml:"needs-disks"`
 }
 
 func allBugs() ([]bug, error) {

@@ -53,7 +53,7 @@ func hunt(ctx context.Context, b bug) (r result, err error) {
 	limited := fmt.Sprintf(`ulimit -t %.0f && exec "$0" "$@"`, cpuLimit.Seconds())
 	cmd := exec.CommandContext(ctx, "sh", "-c", limited, program, "-test.v", "-test.run", "^"+test+"$")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "ONCELOG_MINUTES=60", "TMPDIR="+scratch)
+	cmd.Env = append(os.Environ(), "ONCELOG_MINUTES=60", "ONCELOG_FEATURE="+b.Feature, "TMPDIR="+scratch)
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil || ctx.Err() != nil {
 		return r, err

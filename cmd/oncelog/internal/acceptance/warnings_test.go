@@ -9,9 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
@@ -90,53 +88,4 @@ func TestAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
 		assert.Equal(t, 1, warnings(read+lastSecond), read)
 	}
 	assert.Zero(t, warnings("erase --topic a --yes"+lastSecond))
-}
-
-func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
-	t.Parallel()
-	address, log := startNode(t)
-	store := func(source, payload string) {
-		good(t, "", "publish", "--targets="+address, "--topic=payment", "--source="+source, payload)
-	}
-	// warningOf requires that PUT and GET agree.
-	warningOf := func(name string, settings oncelog.ConsumerSettings) string {
-		var details []string
-		ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) {
-			if w.Code == oncelog.WarnMissingKey {
-				details = append(details, w.Detail)
-			}
-		})
-		_, err := log.Consumer(ctx, name, settings)
-		require.NoError(t, err)
-		_, err = log.ConsumerState(ctx, name)
-		require.NoError(t, err)
-		if len(details) == 0 {
-			return ""
-		}
-		require.Equal(t, []string{details[0], details[0]}, details)
-		return details[0]
-	}
-	disputed := []string{"status=disputed"}
-	byWhere := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/dispute"}
-	bySource := oncelog.ConsumerSettings{Source: "bank", Key: "/payload/dispute"}
-	mistyped := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/disptue"}
-
-	store("shop", `{"status":"paid","card":"c1"}`)
-	assert.Empty(t, warningOf("where", byWhere))
-	assert.Empty(t, warningOf("source", bySource))
-
-	assert.Contains(t, warningOf("early-typo", oncelog.ConsumerSettings{Where: disputed, Key: "/payload/crad"}), "did you mean")
-
-	store("bank", `{"status":"disputed","dispute":"d1"}`)
-	assert.Contains(t, warningOf("mistyped", mistyped), "did you mean")
-	assert.Contains(t, warningOf("mistyped", mistyped), "in a sample of the events that it selects")
-
-	store("bank", `{"status":"disputed"}`)
-	assert.Empty(t, warningOf("where", byWhere), "an earlier event has the key")
-	assert.Empty(t, warningOf("source", bySource), "an earlier event has the key")
-	assert.Contains(t, warningOf("mistyped", mistyped), "did you mean", "only an earlier event has the similar field")
-
-	good(t, strings.Repeat("paid\n", 100_001), "publish", "--targets="+address, "--topic=payment", "--lines")
-	backlog := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/tenant"}
-	assert.Contains(t, warningOf("backlog", backlog), "in a sample of the events that it selects")
 }

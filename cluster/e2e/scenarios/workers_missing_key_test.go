@@ -1,0 +1,84 @@
+package scenarios
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/cluster/internal/simulated"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+// A node gives up its search for the selected events after a second. On virtual time, a busy machine can't cause that.
+func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
+	inBubble(t, cluster.Options{Nodes: 1}, func(t *testing.T, c *simulated.Cluster) {
+		log, err := c.Client()
+		require.NoError(t, err)
+		defer log.Close()
+		published := 0
+		store := func(count int, source, payload string) {
+			var events []oncelog.Event
+			for range count {
+				published++
+				e := rig.Event("payment", strconv.Itoa(published))
+				e.Source = source
+				e.Payload = json.RawMessage(payload)
+				events = append(events, e)
+			}
+			for batch := range slices.Chunk(events, 10_000) {
+				_, err := log.PublishBatch(t.Context(), batch)
+				require.NoError(t, err)
+			}
+		}
+		warningOf := func(name string, s oncelog.ConsumerSettings) string { return missingKeyWarning(t, log, name, s) }
+		disputed := []string{"status=disputed"}
+		byWhere := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/dispute"}
+		bySource := oncelog.ConsumerSettings{Source: "bank", Key: "/payload/dispute"}
+		mistyped := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/disptue"}
+
+		store(1, "shop", `{"status":"paid","card":"c1"}`)
+		assert.Empty(t, warningOf("where", byWhere))
+		assert.Empty(t, warningOf("source", bySource))
+		assert.Contains(t, warningOf("early-typo", oncelog.ConsumerSettings{Where: disputed, Key: "/payload/crad"}), "did you mean")
+
+		store(1, "bank", `{"status":"disputed","dispute":"d1"}`)
+		assert.Contains(t, warningOf("mistyped", mistyped), "did you mean")
+		assert.Contains(t, warningOf("mistyped", mistyped), "in a sample of the events that it selects")
+
+		store(1, "bank", `{"status":"disputed"}`)
+		assert.Empty(t, warningOf("where", byWhere), "an earlier event has the key")
+		assert.Empty(t, warningOf("source", bySource), "an earlier event has the key")
+		assert.Contains(t, warningOf("mistyped", mistyped), "did you mean", "only an earlier event has the similar field")
+
+		store(100_001, "shop", `{"status":"paid"}`)
+		backlog := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/tenant"}
+		assert.Contains(t, warningOf("backlog", backlog), "in a sample of the events that it selects")
+	})
+}
+
+// missingKeyWarning creates a consumer, and returns the warning about its key, or "". It requires that PUT and GET agree.
+func missingKeyWarning(t *testing.T, log *client.Client, name string, s oncelog.ConsumerSettings) string {
+	t.Helper()
+	var details []string
+	ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) {
+		if w.Code == oncelog.WarnMissingKey {
+			details = append(details, w.Detail)
+		}
+	})
+	_, err := log.Consumer(ctx, name, s)
+	require.NoError(t, err)
+	_, err = log.ConsumerState(ctx, name)
+	require.NoError(t, err)
+	if len(details) == 0 {
+		return ""
+	}
+	require.Equal(t, []string{details[0], details[0]}, details)
+	return details[0]
+}

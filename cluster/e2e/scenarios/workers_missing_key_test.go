@@ -16,7 +16,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// A node gives up its search for the selected events after a second. On virtual time, a busy machine can't cause that.
+// A node's search for the selected events times out after a second. On virtual time, a busy machine can't cause that.
 func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 	inBubble(t, cluster.Options{Nodes: 1}, func(t *testing.T, c *simulated.Cluster) {
 		log, err := c.Client()

@@ -294,13 +294,6 @@ other-systems: ## go vet for macOS on all code and tests, and the Go client buil
 	done
 	GOOS=windows go build . ./httpapi/client
 
-# A user's module may have newer versions than go.mod. This works on a copy of that file.
-.PHONY: newest-libraries
-newest-libraries: ## build with the newest hashicorp/raft and memberlist
-	@set -e; dir=$$(mktemp -d); trap 'rm -r $$dir' EXIT; cp go.mod go.sum $$dir; \
-	go get -modfile=$$dir/go.mod github.com/hashicorp/raft@latest github.com/hashicorp/memberlist@latest; \
-	go build -modfile=$$dir/go.mod -pgo=off ./...
-
 .PHONY: packages-lint
 packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
 	cluster/e2e/interop/packages/lint

@@ -16,6 +16,14 @@ updates:
     ignore:
       - dependency-name: github.com/hashicorp/raft-boltdb*
       - dependency-name: go.etcd.io/bbolt
+      # This version isn't approved for the project.
+      - dependency-name: github.com/hashicorp/raft
+        versions: ["1.8.0"]
+      # Raft v1.7.3 doesn't build with go-metrics v0.7, which memberlist v0.7 needs.
+      - dependency-name: github.com/hashicorp/go-metrics
+        versions: [">= 0.7.0"]
+      - dependency-name: github.com/hashicorp/memberlist
+        versions: [">= 0.7.0"]
     # A library belongs to the first group that matches. The first three have assumptions to check too
     # (docs/architecture.md, "The libraries"), so each gets its own pull request.
     groups:

@@ -45,7 +45,7 @@ jobs:
             matrix.target == 'chaos' && '/tmp/oncelog-TestNemesis*' || '**/testdata/fuzz' }}
           retention-days: 14
 
-  # Users get a new Go or a new library before go.mod does. docs/go.md has the remedies.
+  # Users get a new Go before go.mod does. docs/go.md has the remedy.
   newest:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -56,4 +56,4 @@ jobs:
         with:
           persist-credentials: false
       - run: chown -R root:root .
-      - run: make build newest-libraries
+      - run: make build

@@ -49,7 +49,7 @@ var (
 	// BeforeViews has refunds, but no views. Its workers have one claim at a time, and can't give lanes back.
 	BeforeViews = Release{"0.11.0", "01d8ed759e5b4965a8351c8ef1842378de1d1399"}
 	// Last is the only release that users may run next to this version.
-	Last = Release{"0.12.0", "091605f216335f79860c97ff52b769d8babe3320"}
+	Last = Release{"0.13.0", "53cdea896d54ccfe96c95952735b44dbbde94a7b"}
 )
 
 // Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.

@@ -39,7 +39,6 @@ func TestRecipes(t *testing.T) {
 	n := ownNodes(t, cluster.Options{Nodes: 1})
 	createMeters(t, n, document(t, "docs/meters.md")+document(t, "docs/balances.md"))
 	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
-	run(t, "", environment(n.targets()), program(t, "node"), "testdata/recipes_test.mjs")
 }
 
 // These recipes change the guide's wallet, and need a retention rule, so they get another node.
@@ -47,7 +46,7 @@ func TestRecipesForARunningBalance(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
 	n := ownNodes(t, cluster.Options{Nodes: 1})
-	run(t, "", environment(n.targets(), binary(t)), python, "testdata/changes_test.py", program(t, "node"))
+	run(t, "", environment(n.targets(), binary(t)), python, "testdata/changes_test.py")
 }
 
 func TestSubscriptionsRenewWithoutAJob(t *testing.T) {

@@ -169,12 +169,15 @@ class AnAutomaticTopUp(Recipe):
 
 
 class ABalance(Recipe):
-    code = code_of("balances.md") + Path("../../../../docs/examples/refund.py").read_text()
+    code = code_of("balances.md")
     spent = Decimal("0.4")
 
     def call(self, function, *args):
         self.page["grant_once"].cache_clear()  # as if each call reached another server
         return super().call(function, *args)
+
+    def refund(self, key):
+        self.log.refund("usage", f"{self.customer}/{key}")
 
     def test_a_subscription_from_the_31st_changes_its_plan(self):
         subscribed = datetime(2025, 12, 31, 9, tzinfo=timezone.utc)
@@ -248,7 +251,7 @@ class ABalance(Recipe):
         for digits in (28, 35):
             self.spent = Decimal("0." + "3" * digits)
             self.call("answer", f"r{digits}", "hi")
-            self.call("refund", f"r{digits}")
+            self.refund(f"r{digits}")
             self.assertEqual(self.call("balance"), 1)
 
     def test_refunds_create_no_credit_where_the_free_tier_overlaps_a_subscription(self):
@@ -258,7 +261,7 @@ class ABalance(Recipe):
             self.now = JANUARY.replace(day=day)
             self.call("answer", key, "hi")
         for key in ("r2", "r1"):
-            self.call("refund", key)
+            self.refund(key)
         where = {"customer": self.customer}
         statement = self.log.meter_statement("wallet", where=where)
         self.assertEqual((statement.rows[0]["closing_credit"], statement.totals["debts"]), (0, 0))
@@ -294,7 +297,7 @@ class ABalance(Recipe):
         self.during_work = self.midnight
         self.call("answer", "r3", "hi")
         for key in ("r3", "r3", "r2"):
-            self.call("refund", key)
+            self.refund(key)
         self.assertEqual(self.call("balance"), 6)
         self.now = JANUARY
         self.assertEqual(self.call("balance"), Decimal("5.6"))

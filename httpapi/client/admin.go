@@ -31,13 +31,10 @@ func (c *Client) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 	return ask(ctx, c, request{method: http.MethodGet, path: "/cluster"}, wire.DecodeCluster)
 }
 
-// Audit returns the latest changes that were made through the API of any node, and who made them. If no node is newer
-// than version 0.9.0, the error is an [errors.ErrUnsupported].
+// Audit returns the latest changes that were made through the API of any node, and who made them.
 func (c *Client) Audit(ctx context.Context) (oncelog.Audit, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: auditPath}, wire.DecodeAudit)
+	return ask(ctx, c, request{method: http.MethodGet, path: "/audit"}, wire.DecodeAudit)
 }
-
-const auditPath = "/audit"
 
 // TransferLeadership makes another node the leader, and returns its name. If to is "", the cluster
 // chooses the node.

@@ -14,8 +14,8 @@ import (
 )
 
 // Aggregate returns exact totals of the stored events. A node scans them, which may take any time as
-// long as the node stays responsive: use the deadline of ctx to limit that. If the node fails, or
-// runs a version that can't aggregate, the client asks the next one.
+// long as the node stays responsive: use the deadline of ctx to limit that. If the node fails, the
+// client asks the next one.
 //
 // The error is an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups] if the result needs too
 // much memory, an [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], or that of any read.
@@ -25,11 +25,9 @@ func (c *Client) Aggregate(
 	if err := a.Validate(); err != nil {
 		return totals, err
 	}
-	path := withParameters(aggregatePath, wire.AggregationParameters(&a, consistency))
+	path := withParameters("/aggregate", wire.AggregationParameters(&a, consistency))
 	return scan(ctx, c, path, consistency, func(body io.Reader) (oncelog.Totals, error) { return wire.ReadTotals(body, &a) })
 }
-
-const aggregatePath = "/aggregate"
 
 // scan gets a result for which a node may take any time, as long as it passes the probes.
 func scan[T any](

@@ -17,23 +17,19 @@ import (
 
 const someTotals = `{"log":"a","through":9,"count":7,"rows":[{"count":7,"median":{}}],"later":true}`
 
-// earlierVersion responds like a node without filters and totals.
-func earlierVersion(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == "/aggregate" {
-		fails(oncelog.ErrNotFound)(w, r)
-		return
-	}
+// withoutConditions responds like a node that doesn't know the parameter where, which stands for a later addition.
+func withoutConditions(w http.ResponseWriter, r *http.Request) {
 	fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: `unknown parameter "where"`})(w, r)
 }
 
-func TestNodesOfAnEarlierVersionAreSkipped(t *testing.T) {
+func TestEachKindOfReadSkipsOutdatedNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		old, older := newNode(t, earlierVersion).URL, newNode(t, earlierVersion).URL
+		old, older := newNode(t, withoutConditions).URL, newNode(t, withoutConditions).URL
 		filtered := oncelog.Query{Where: []string{"a"}, Before: 3}
 		calls := map[string]func(*client.Client) error{
 			someTotals: func(c *client.Client) error {
-				_, err := c.Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)
+				_, err := c.Aggregate(t.Context(), oncelog.Aggregation{Query: filtered}, oncelog.Linearizable)
 				return err
 			},
 			list(2): func(c *client.Client) error {
@@ -55,44 +51,10 @@ func TestNodesOfAnEarlierVersionAreSkipped(t *testing.T) {
 			c := newClient(t, []string{old, older})
 			err := call(c)
 			require.ErrorIs(t, err, errors.ErrUnsupported)
-			require.EqualError(t, err, fmt.Sprintf("the node at %s can't filter or aggregate events: upgrade it", older))
+			require.EqualError(t, err, fmt.Sprintf("the node at %s can't handle the parameter where: upgrade it", older))
 			require.False(t, client.Retryable(err))
 			require.Equal(t, int64(1), c.Resent())
 		}
-	})
-}
-
-func TestNodesWithoutEmptyOrLongerWindowsAreSkipped(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		const windows = ": use minute, hour, day, week, month, year, or a duration that divides an hour, such as 10s or 5m"
-		for detail, isOutdated := range map[string]bool{
-			`unknown parameter "empty"`: true, `unknown parameter "empty_until"`: true, `unknown parameter "window"; a meter takes where`: true,
-			`window "6h"` + windows: true, `window "1d"` + windows: true, `window "7m"` + windows: false,
-			`unknown parameter "grouped"; a meter takes where`: true, `window "14d": use minute, or hours that divide a day, such as 6h`: true,
-			`unknown parameter "by"; a meter takes where`: true, `unknown parameter "distinct"; a meter takes where`: true,
-			`window "999d": use minute, or up to 366 whole days, such as 14d`: false,
-		} {
-			old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail})).URL
-			_, err := newClient(t, []string{old}).Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)
-			require.Equal(t, isOutdated, errors.Is(err, errors.ErrUnsupported), detail)
-			_, err = newClient(t, []string{old, newNode(t, says(someTotals)).URL}).MeterTotals(t.Context(), "m", oncelog.MeterQuery{}, oncelog.Linearizable)
-			require.Equal(t, isOutdated, err == nil, detail)
-		}
-	})
-}
-
-func TestNodesWithoutPercentilesAreSkipped(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: `unknown parameter "p95"`})).URL
-		current := newNode(t, says(`{"rows":[{"count":7,"p95":{"ms":"812"}}]}`)).URL
-		a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.P95.Of("ms")}}
-		_, err := newClient(t, []string{old}).Aggregate(t.Context(), a, oncelog.Linearizable)
-		require.EqualError(t, err, fmt.Sprintf("the node at %s can't compute percentiles: upgrade it", old))
-		totals, err := newClient(t, []string{old, current}).Aggregate(t.Context(), a, oncelog.Linearizable)
-		require.NoError(t, err)
-		require.Equal(t, []oncelog.Value{{Text: "812"}}, totals.Rows[0].Values)
 	})
 }
 

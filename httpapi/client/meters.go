@@ -59,7 +59,7 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 // The first change in a cluster prevents a downgrade to 0.9.0.
 //
 // The error is an [oncelog.ErrInvalid] if the meter can't be changed like this, and an [oncelog.ErrNotReady] until the
-// meter is ready, and all nodes support changes. It's an [errors.ErrUnsupported] if none of the client's nodes does.
+// meter is ready.
 func (c *Client) ChangeMeter(ctx context.Context, name string, change oncelog.MeterChange) (oncelog.MeterStatus, error) {
 	r, err := meterRequest(http.MethodPatch, name, "", nil)
 	if err != nil {

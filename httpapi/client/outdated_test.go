@@ -14,7 +14,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// The table of features has neither top nor expired, so they stand for the additions of a later version.
+// Here, top and expired stand for the additions of a later version.
 func TestANodeThatLacksAParameterOrAFieldIsOutdated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -56,5 +56,35 @@ func TestANodeThatLacksAParameterOrAFieldIsOutdated(t *testing.T) {
 			require.EqualError(t, err, fmt.Sprintf("the node at %s can't handle %s: upgrade it", old, tc.lacks))
 			require.NoError(t, withNewer)
 		}
+	})
+}
+
+// Here, POST /erasures stands for a route of a later version.
+func TestANodeThatLacksARouteIsOutdated(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		erase := func(targets ...string) error {
+			_, err := newClient(t, targets).Erase(t.Context(), oncelog.Erasure{Expired: true})
+			return err
+		}
+		noPath := func(path string) error {
+			return fmt.Errorf("%w: there is no path %q; /openapi.json lists them", oncelog.ErrNotFound, path)
+		}
+		for _, rejection := range []error{
+			noPath("/erasures"), &wire.Problem{Status: http.StatusMethodNotAllowed, Code: "method_not_allowed"},
+		} {
+			old := newNode(t, fails(rejection)).URL
+			err := erase(old)
+			require.ErrorIs(t, err, errors.ErrUnsupported)
+			require.NotErrorIs(t, err, oncelog.ErrNotFound)
+			require.EqualError(t, err, fmt.Sprintf("the node at %s can't handle POST /erasures: upgrade it", old))
+			require.NoError(t, erase(old, newNode(t, says(`{}`)).URL))
+		}
+
+		require.ErrorIs(t, erase(newNode(t, fails(oncelog.ErrNotFound)).URL), oncelog.ErrNotFound)
+		require.ErrorIs(t, erase(newNode(t, fails(noPath("/api/erasures"))).URL), oncelog.ErrNotFound, "a wrong target")
+		c := newClient(t, []string{newNode(t, fails(noPath("/tokens/"))).URL})
+		_, err := c.RevokeToken(t.Context(), "")
+		require.ErrorIs(t, err, oncelog.ErrNotFound)
 	})
 }

@@ -8,11 +8,8 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-const refundsPath = "/refunds"
-
 // Refund takes back what a stored event has charged, at most once. [oncelog.Refund] describes the rule and the errors.
-// The client retries if a response is lost, and the status can then be [oncelog.Duplicate]. If all nodes run version
-// 0.10.0 or earlier, the error is an [errors.ErrUnsupported].
+// The client retries if a response is lost, and the status can then be [oncelog.Duplicate].
 func (c *Client) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundReceipt, error) {
 	if err := r.Validate(); err != nil {
 		return oncelog.RefundReceipt{}, err
@@ -21,7 +18,7 @@ func (c *Client) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundRe
 	if err != nil {
 		return oncelog.RefundReceipt{}, err
 	}
-	req := request{method: http.MethodPost, path: refundsPath, body: body, isDryRun: r.DryRun}
+	req := request{method: http.MethodPost, path: "/refunds", body: body, isDryRun: r.DryRun}
 	if !r.DryRun {
 		req.events = 1
 	}

@@ -12,19 +12,15 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-func TestAStatementSkipsOldNodesAndCutResponses(t *testing.T) {
+func TestAStatementSkipsCutResponses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const start = `{"month":"2026-11","rows":[{"used":"5","later":{}}`
-		old := newNode(t, fails(oncelog.ErrNotFound)).URL
 		current := newNode(t, says(start), says(start+`],"totals":{"groups":1}}`)).URL
-		s, err := newClient(t, []string{old, current}).MeterStatement(t.Context(), "m", oncelog.StatementQuery{}, oncelog.Linearizable)
+		s, err := newClient(t, []string{current}).MeterStatement(t.Context(), "m", oncelog.StatementQuery{}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, []oncelog.StatementRow{{Used: "5"}}, s.Rows)
 		require.Equal(t, uint64(1), s.Totals.Groups)
-
-		_, err = newClient(t, []string{old}).MeterHistory(t.Context(), "m", oncelog.HistoryQuery{}, oncelog.Linearizable)
-		require.ErrorContains(t, err, "can't show statements or histories: upgrade it")
 	})
 }
 

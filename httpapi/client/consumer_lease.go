@@ -53,12 +53,6 @@ func signal(c chan<- struct{}) {
 func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 	a := c.progress()
 	acked, err := c.consumer.client.ack(ctx, c.consumer.Name, a, nil)
-	if len(a.Keep) > 0 && errors.Is(err, oncelog.ErrInvalid) {
-		// Nodes up to 0.11.0 reject the field. But an earlier attempt may have reached a newer node,
-		// so only a plain renewal shows that the claim still has its lanes.
-		plain := &oncelog.Ack{Claim: a.Claim, Through: a.Through, Events: a.Events, Failed: a.Failed}
-		acked, err = c.consumer.client.ack(ctx, c.consumer.Name, plain, nil)
-	}
 	if err != nil {
 		return acked, err
 	}

@@ -46,29 +46,12 @@ func TestRunClaimsAgainWhenAHandlerIsIdle(t *testing.T) {
 	})
 }
 
-func TestRunContinuesIfAnOlderNodeTakesNoLanesBack(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		m, rejections := newMemoryConsumer(1, 2, 3), 0
-		m.before = func(_ *http.Request, body string) error {
-			if !strings.Contains(body, `"keep"`) {
-				return nil
-			}
-			rejections++
-			return oncelog.ErrInvalid
-		}
-		started := runFor(t, m, map[uint64]time.Duration{1: 9 * time.Second, 2: 3 * time.Second}, client.Concurrency(2))
-		require.Equal(t, []string{"1 at 0s", "2 at 0s", "3 at 3s"}, started)
-		require.Equal(t, 1, rejections)
-	})
-}
-
-// An older node grants such an event next to other claims, and doesn't say that it must run alone.
+// A node that is behind grants such an event next to other claims, although it must run alone.
 func TestRunGivesBackARetryThatArrivesNextToOtherEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryConsumer(1, 2)
-		m.isOlder, m.maxAttempts = true, 5
+		m.isBehind, m.maxAttempts = true, 5
 		time.AfterFunc(2*time.Second, func() { m.add(3) })
 		time.AfterFunc(6*time.Second, func() { m.add(4, 5) })
 		started := runFor(t, m, map[uint64]time.Duration{1: 5 * time.Second, 3: 2 * time.Second})

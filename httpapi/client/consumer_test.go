@@ -32,8 +32,8 @@ type memoryConsumer struct {
 	// Their errors become the response, except for errCut, which is an error of the transport.
 	before func(r *http.Request, body string) error
 	after  func(r *http.Request, body, answer string) error
-	// isOlder leaves out of the responses what nodes up to 0.11.0 don't report.
-	isOlder bool
+	// isBehind makes each claim of one event run alone, but grants it next to other claims, as a node that is behind does.
+	isBehind bool
 	// maxAttempts is the limit that the consumer reports, or 0 for none. It has no other effect.
 	maxAttempts int
 	// losesFailedEvents makes an ack with a failure report the end of its claim, as if retention had removed that event.
@@ -216,8 +216,8 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 				m.holders[e.Lane] = m.claim
 			}
 			c.Claim, c.Lease = m.claim, oncelog.DefaultLease
-			if !m.isOlder {
-				c.Alone = new(false)
+			if len(c.Events) == 1 {
+				c.Alone = new(m.isBehind)
 			}
 		}
 		m.mu.Unlock()

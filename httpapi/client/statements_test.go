@@ -1,15 +1,12 @@
 package client_test
 
 import (
-	"errors"
-	"net/http"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 func TestAStatementSkipsCutResponses(t *testing.T) {
@@ -21,26 +18,6 @@ func TestAStatementSkipsCutResponses(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []oncelog.StatementRow{{Used: "5"}}, s.Rows)
 		require.Equal(t, uint64(1), s.Totals.Groups)
-	})
-}
-
-func TestBalancesAtANodeOfVersion050(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		old := newNode(t, says(`{"name":"m","topics":["u"],"sum":"n","grants":"g","ready":true,"earlier":7,"examined":7}`),
-			fails(&wire.Problem{
-				Status: http.StatusUnprocessableEntity, Code: "invalid",
-				Errors: []oncelog.FieldError{{Pointer: "/after", Detail: "is not a field of this request"}},
-			}))
-		c := newClient(t, []string{old.URL})
-		m, err := c.Meter(t.Context(), "m", oncelog.Linearizable)
-		require.NoError(t, err)
-		require.Equal(t, uint64(7), m.CountsAfter)
-		require.False(t, m.Statements)
-
-		m.After = &m.CountsAfter
-		_, err = c.CreateMeter(t.Context(), m.Meter)
-		require.ErrorIs(t, err, errors.ErrUnsupported)
 	})
 }
 

@@ -174,8 +174,7 @@ async function showStatement(meter, where, month, top, signal) {
 async function readTotals({ name, window, statements }, isOneGroup, params, signal) {
   const read = (changes) => get(`meters/${name}/totals`, { ...params, ...changes }, signal);
   if (!isOneGroup || !params.held) return read();
-  // Behind a load balancer, the request may reach an earlier version, which rejects the parameter usage.
-  if (statements) return read({ empty: true, usage: true }).catch(() => read({ empty: true }));
+  if (statements) return read({ empty: true, usage: true });
   if (!window || params.at) return read({ empty: true });
   const present = { since: undefined, at: new Date().toISOString(), empty: true };
   const [all, { rows: [current] }] = await Promise.all([read(), read(present)]);

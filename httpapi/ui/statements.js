@@ -61,14 +61,14 @@ export async function monthsOf(meter, where, state, signal) {
   ];
 }
 
-// readHistory returns the lines that remain, or null if events are missing and the node can't list the others.
-async function readHistory({ name }, params, signal) {
-  const readUnless = (status, partial) => get(`meters/${name}/history`, { ...params, partial }, signal).catch((error) => {
-    if (error instanceof Problem && error.status === status) return null;
+// readHistory returns the whole history, or the lines that remain if events are missing. It asks for the whole one
+// first, because a partial one can lack figures even if none of this group's events is missing.
+function readHistory({ name }, params, signal) {
+  const read = (partial) => get(`meters/${name}/history`, { ...params, partial }, signal);
+  return read().catch((error) => {
+    if (error instanceof Problem && error.status === 409) return read(true);
     throw error;
   });
-  // Behind a load balancer, a node of version 0.7.0 may get the request, and it rejects the parameter.
-  return await readUnless(409) ?? readUnless(400, true);
 }
 
 // historyOf shows a page of one group's events, the newest first.
@@ -76,7 +76,6 @@ export async function historyOf(meter, where, { before, history: step }, signal)
   const heading = h('h3', {}, 'History');
   const isByDay = step === 'days';
   const found = await readHistory(meter, { where, before, order: '-id', limit: isByDay ? eventsPerPage : linesPerPage }, signal);
-  if (!found) return [heading, note('Some of these events were removed or erased, so there is no history. The months are complete.')];
   const history = isByDay ? byDay(found) : found, shown = history.lines;
   if (!shown.length && !before && !history.partial) return [];
   const head = ['Event, time (UTC)', 'Amount', 'Balance', 'Credit', 'From allowances', 'From credit'];

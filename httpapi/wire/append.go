@@ -114,7 +114,7 @@ func appendLimitMembers(dst []byte, r *oncelog.Receipt) []byte {
 		dst = appendMeterTotals(append(dst, `,"balances":`...), r.Balances)
 	}
 	dst = appendWindowEnds(dst, r.WindowEnds)
-	if r.Status == oncelog.Refused && knowsRetryAt(r.Resets, r.RetryAt, r.WindowEnds) {
+	if r.Status == oncelog.Refused {
 		dst = appendTimeOrNull(append(dst, `,"retry_at":`...), r.RetryAt)
 	}
 	if r.RefusedEarlier {
@@ -129,12 +129,6 @@ func appendWindowEnds(dst []byte, ends oncelog.MeterTimes) []byte {
 		return dst
 	}
 	return appendMeterTotals(append(dst, `,"window_ends":`...), oncelog.MeterTotals(ends))
-}
-
-// knowsRetryAt is false for a refusal that only has resets, as from a node of version 0.8.0. Commands print such
-// a refusal again, and null would claim that waiting can't help.
-func knowsRetryAt(resets, retryAt time.Time, ends oncelog.MeterTimes) bool {
-	return resets.IsZero() || !retryAt.IsZero() || !ends.IsZero()
 }
 
 func appendTimeOrNull(dst []byte, t time.Time) []byte {

@@ -97,12 +97,9 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)
-	switch {
-	case d.After != nil:
+	if d.After != nil {
 		m.CountsAfter = *d.After
 		m.After = nil
-	case m.IsBalance(): // from version 0.5.0, where each balance counts from its creation
-		m.CountsAfter = d.Earlier
 	}
 	return m
 }

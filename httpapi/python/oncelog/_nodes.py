@@ -111,7 +111,6 @@ class Request:
         self._retry_at = 0.0  # when the pauses that nodes have asked for are over
         self.running: dict[Future, Node] = {}
         self.attempts = 0
-        self._outdated = 0  # how many attempts have reached a node without refunds
 
     async def run(
         self, read: Callable[[httpx.Response], T], deadline: float = 0, wanted: Callable[[], bool] = lambda: True,
@@ -233,8 +232,6 @@ class Request:
             if self._shared and (problem.get("errors") or problem.get("code") == "too_many_holds"):
                 raise Postponed(problem["detail"], problem)
             raise _Retry(problem["detail"], int(after) if after.isdecimal() else 0)
-        if status == 404 and 'there is no path "/refunds"' in str(_problem(outcome)["detail"]):
-            raise self._without_refunds(node)
         token = self._nodes.token
         if status == 401 and node.gets_token:
             with suppress(Invalid):
@@ -249,15 +246,6 @@ class Request:
             return read(outcome)
         except (ValueError, LookupError, TypeError) as error:
             raise _Retry(f"unexpected response: {error!r}") from None
-
-    def _without_refunds(self, node: Node) -> Exception:
-        """Replace an older node's 404, which would seem to say that the event doesn't exist."""
-        self._outdated += 1
-        reason = "this version can't refund events; upgrade the node"
-        # After any other failure, the refund may be stored, so the call must not end with Invalid.
-        if self._untried or self._outdated < self.attempts:
-            return _Retry(reason)
-        return Invalid(f"{node.base}: {reason}")
 
     def _note_response(self, node: Node, response: httpx.Response) -> None:
         node.slow_until = monotonic() + _AVOID_SLOW if response.headers.get("Oncelog-Slow") == "true" else 0

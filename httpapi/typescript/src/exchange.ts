@@ -75,8 +75,6 @@ export class Exchange {
   #untried: Node[] = [];
   #detour: Node | undefined;
   #check: { passed: boolean; abort: () => void } | undefined;
-  /** How many attempts have reached a node without refunds. */
-  #outdated = 0;
   #pause = 50;
   #retryAt = 0; // when the pauses that nodes have asked for are over
   #wake = () => {};
@@ -232,23 +230,11 @@ export class Exchange {
       const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
       throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
     }
-    if (status === 404 && String(problemOf(outcome).detail).includes('there is no path "/refunds"')) {
-      throw this.#withoutRefunds(node);
-    }
     if (status === 401 && this.cluster.token.reload() !== token) throw new Error("the token has been renewed");
     this.#noteResponse(node, outcome);
     // A stream whose events are all invalid gets 422, with a result for each.
     if (status >= 300 && !headers["content-type"]?.startsWith(LINES)) throw rejection(node, token, outcome);
     return outcome;
-  }
-
-  /** Replaces an older node's 404, which would seem to say that the event doesn't exist. */
-  #withoutRefunds(node: Node): Error {
-    this.#outdated++;
-    const reason = "this version can't refund events; upgrade the node";
-    // After any other failure, the refund may be stored, so the call must not end with Invalid.
-    if (this.#untried.length > 0 || this.#outdated < this.attempts) return new Error(reason);
-    return new Invalid(`${node.base}: ${reason}`);
   }
 
   #noteResponse(node: Node, { headers }: Response): void {

@@ -34,18 +34,3 @@ func TestRefunds(t *testing.T) {
 		s.log.call("refund", s.name, "r3", with{"to": to}).returns(text(`{"still_charged":[%q],"warnings":[]}`, other))
 	})
 }
-
-func TestARefundDuringAnUpgrade(t *testing.T) {
-	each(t, func(s *scene) {
-		to := with{"to": s.chargeOnce()}
-		older := respond(404, `{"code":"not_found","detail":"there is no path \"/refunds\""}`)
-		s.front.set(older)
-		s.log.call("refund", s.name, "r1", to).fails("Invalid", "upgrade")
-		s.front.set(oneNode(older))
-		s.log.call("refund", s.name, "r1", to).ok()
-
-		// After a lost response, older nodes don't prove that the call has failed.
-		s.front.set(inTurn(lose, older, older, older, older, pass))
-		s.log.call("refund", s.name, "r1", to).returns(`{"status":"duplicate"}`)
-	})
-}

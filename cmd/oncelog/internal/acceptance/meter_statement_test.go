@@ -58,7 +58,7 @@ func TestTheListOfMetersExplainsOldAndFailedBalances(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprint(w, `[{"name":"old","topics":["u.*"],"where":["n<4"],"sum":"usd","by":["a,b"],"zone":"Asia/Tokyo",
-			"grants":"g","ready":true,"earlier":7},{"name":"new","grants":"g","failure":"events are missing"}]`)
+			"grants":"g","ready":true,"after":7,"statements":false},{"name":"new","grants":"g","failure":"events are missing"}]`)
 	}))
 	defer server.Close()
 	got := do(t, "", "meter", "--targets", server.URL)

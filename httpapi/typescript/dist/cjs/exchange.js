@@ -72,8 +72,6 @@ class Exchange {
     #untried = [];
     #detour;
     #check;
-    /** How many attempts have reached a node without refunds. */
-    #outdated = 0;
     #pause = 50;
     #retryAt = 0; // when the pauses that nodes have asked for are over
     #wake = () => { };
@@ -235,9 +233,6 @@ class Exchange {
             const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
             throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
         }
-        if (status === 404 && String(problemOf(outcome).detail).includes('there is no path "/refunds"')) {
-            throw this.#withoutRefunds(node);
-        }
         if (status === 401 && this.cluster.token.reload() !== token)
             throw new Error("the token has been renewed");
         this.#noteResponse(node, outcome);
@@ -245,15 +240,6 @@ class Exchange {
         if (status >= 300 && !headers["content-type"]?.startsWith(node_js_1.LINES))
             throw rejection(node, token, outcome);
         return outcome;
-    }
-    /** Replaces an older node's 404, which would seem to say that the event doesn't exist. */
-    #withoutRefunds(node) {
-        this.#outdated++;
-        const reason = "this version can't refund events; upgrade the node";
-        // After any other failure, the refund may be stored, so the call must not end with Invalid.
-        if (this.#untried.length > 0 || this.#outdated < this.attempts)
-            return new Error(reason);
-        return new errors_js_1.Invalid(`${node.base}: ${reason}`);
     }
     #noteResponse(node, { headers }) {
         node.slowUntil = headers["oncelog-slow"] === "true" ? performance.now() + AVOID_SLOW : 0;

@@ -10,7 +10,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -129,10 +128,4 @@ func TestRetentionDryRun(t *testing.T) {
 
 	require.NoError(t, log.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "signup", MaxEvents: 100}))
 	require.JSONEq(t, none, try("--max-events=4"), "the topic has a rule of its own")
-
-	between := time.Now()
-	publishSignups(t, log, 15)
-	young, err := preview.FirstStoredSince(t.Context(), log, between, 15)
-	require.NoError(t, err)
-	require.EqualValues(t, 11, young)
 }

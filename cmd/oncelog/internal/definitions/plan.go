@@ -160,13 +160,6 @@ func (p *Plan) needNoPause(t table, key string) {
 	}
 }
 
-// needUpgrade refuses a feature that version 0.8.0 lacks.
-func (p *Plan) needUpgrade(t table, key string) {
-	if nodes := p.state.outdatedNodes(); len(nodes) > 0 {
-		p.refuse(t, key, "version 0.8.0 lacks %s; upgrade %s first", key, strings.Join(nodes, ", "))
-	}
-}
-
 func (p *Plan) needPosition(t table, after uint64, remedy string) {
 	if last := p.state.stats.Unique; after > last {
 		p.refuse(t, "after", "after is beyond this log's last position, %d; %s", last, remedy)

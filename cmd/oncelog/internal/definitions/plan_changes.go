@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -13,9 +12,6 @@ import (
 
 // protectKey is a key of a meter's table. It isn't among the meterKeys, because it's no part of a definition.
 const protectKey = "protect"
-
-// meterChangeKind is raftfsm.KindChanges, which clients can't import.
-const meterChangeKind = 17
 
 // planChange changes what an existing meter reads, and the protection of any meter. It's a late step, because a meter
 // can't be changed while it counts. It must follow the thresholds, which can free a topic that has had notices.
@@ -56,7 +52,6 @@ func (p *Plan) planChange(m listed[oncelog.Meter]) {
 	step.sets = change
 	p.add(m.table, step)
 	p.needAdmin(m.table, changed[0].key)
-	p.needChanges(m.table, changed[0].key)
 }
 
 func protectionKeys(protect *bool) []key { return []key{{protectKey, protect}} }
@@ -97,16 +92,6 @@ func (p *Plan) checkRevision(m listed[oncelog.Meter], has *oncelog.MeterStatus) 
 	}
 	if _, err := meter.NormalizeThresholds(&want, has.Thresholds); err != nil {
 		p.refuse(m.table, "topic", "the meter stores its notices in the topic %q, so it can't count that topic", has.Thresholds.Notices)
-	}
-}
-
-// needChanges refuses what only nodes that can change a meter understand.
-func (p *Plan) needChanges(t table, key string) {
-	outdated := slices.DeleteFunc(slices.Clone(p.state.nodes), func(n oncelog.Member) bool {
-		return n.Clock.IsZero() || n.LatestKind >= meterChangeKind
-	})
-	if names := cli.NamesOf(outdated, func(n oncelog.Member) string { return n.Name }); len(names) > 0 {
-		p.refuse(t, key, "version 0.9.0 can't change or protect a meter, and lacks aliases; upgrade %s first", strings.Join(names, ", "))
 	}
 }
 

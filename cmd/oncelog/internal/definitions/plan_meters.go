@@ -70,9 +70,6 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
 	p.doubtKeep(m)
-	if len(m.want.Aliases) > 0 {
-		p.needChanges(m.table, "alias")
-	}
 	for _, warning := range preview.ConditionWarnings(&m.want) {
 		p.warn(m.table, "where", "%s", warning)
 	}

@@ -43,9 +43,6 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 
 	p.needAdmin(r.table, "")
 	p.needNoPause(r.table, "")
-	if r.want.KeepKeys > 0 {
-		p.needUpgrade(r.table, "keep-keys")
-	}
 	if strings.Contains(strings.TrimSuffix(r.name, "*"), "*") {
 		p.warn(r.table, "", "a * only stands for other text at the end, so this rule is for a single topic")
 	}

@@ -79,12 +79,6 @@ func TestPlans(t *testing.T) {
 	asDefiner := func(s *state) { s.rights = []access.Right{access.Define} }
 	paused := func(s *state) { s.rules[0].Resting = true }
 	trimmed := func(s *state) { s.removed = map[string]uint64{"m": 7} }
-	upgrading := func(s *state) {
-		s.nodes = []oncelog.Member{
-			{Name: "n1", Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: meterChangeKind}},
-			{Name: "n2", Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: newRulesKind}},
-		}
-	}
 	lostUsage := func(s *state) {
 		s.stats.Topics = []oncelog.TopicStats{{Topic: "a", Count: 2, Retained: 1}, {Topic: "g"}}
 	}
@@ -120,8 +114,6 @@ func TestPlans(t *testing.T) {
 		"revision as definer": {summing, summing + "where = 'a=1'", "f:4: .* admin", asDefiner},
 		"last revision":       {summing, revised, "f:1: .* 100 revisions", func(s *state) { s.meters[0].Revisions = make([]oncelog.MeterRevision, 100) }},
 		"first aliases":       {"", revised + "protect = false", "create m$", asDefiner},
-		"aliases in upgrade":  {"", revised, "f:5: .* upgrade n2 first", upgrading},
-		"change in upgrade":   {summing, summing + "protect = true", "f:4: .* upgrade n2 first", upgrading},
 		"protection":          {summing, summing + "protect = true", "change m protect$", nil},
 		"new protected meter": {"", summing + "protect = true | " + rule, `create m; change m protect; LOSS a\*`, nil},
 		"protects as definer": {"", summing + "protect = true", "f:4: .* admin", asDefiner},
@@ -162,14 +154,6 @@ func TestPlans(t *testing.T) {
 		"same paused rule": {rule, rule + kept, "create m$", paused},
 		"rule in a pause":  {rule, "retention.ab.max-age = '3d'", "f:1: .* retention confirm", paused},
 		"keep in a pause":  {kept, meter + "keep = '3h'", "f:4: .* retention confirm", func(s *state) { s.meters[0].Paused = true }},
-		"outdated nodes": {rule, rule + "keep-keys = '7d'", "f:3: .* lacks keep-keys; upgrade n2, n3 first", func(s *state) {
-			s.nodes = []oncelog.Member{
-				{Name: "n1", Version: "0.8.0+devel", Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: 1}},
-				{Name: "n2", Version: "0.8.0+devel", Clock: time.Now()},
-				{Name: "n3", Version: "0.8.0"},
-				{Name: "n4"},
-			}
-		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := stateOf(fileOf(t, c.has))
@@ -180,8 +164,6 @@ func TestPlans(t *testing.T) {
 		})
 	}
 	require.Equal(t, raftfsm.MaxRules, maxRules)
-	require.EqualValues(t, raftfsm.KindNoticeRules, newRulesKind)
-	require.EqualValues(t, raftfsm.KindChanges, meterChangeKind)
 }
 
 func TestAPlanWarnsOfWhatAChangedBalanceRisks(t *testing.T) {
@@ -244,13 +226,11 @@ func TestAPlanMentionsOldRulesWithoutDiffering(t *testing.T) {
 		require.Regexp(t, "rules of version 0.9.0.* oncelog meter thresholds m --new-rules$", p.Warnings.Error())
 	}
 	changed := fileOf(t, strings.Replace(watched, "5", "6", 1))
-	require.Equal(t, "change m balance [5] to [6], with the new rules, which prevents a downgrade to 0.9.0", outline(compare(changed, s)))
-	require.Contains(t, outline(compare(changed, stateOf(fileOf(t, balance)))), "prevents a downgrade", "its first thresholds")
-	require.NotContains(t, outline(compare(changed, stateOf(fileOf(t, "retention.a.max-age = '1y'")))), "downgrade", "a new balance")
-	s.nodes = []oncelog.Member{{Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: int(raftfsm.KindThresholds)}}}
-	require.Contains(t, outline(compare(changed, s)), "with the rules of 0.9.0")
+	require.Equal(t, "change m balance [5] to [6], with the new rules", outline(compare(changed, s)))
+	require.NotContains(t, outline(compare(changed, stateOf(fileOf(t, balance)))), "rules", "its first thresholds")
+	require.NotContains(t, outline(compare(changed, stateOf(fileOf(t, "retention.a.max-age = '1y'")))), "rules", "a new balance")
 
-	s.nodes, s.meters[0].NewRules = nil, true
+	s.meters[0].NewRules = true
 	require.Empty(t, compare(fileOf(t, watched), s).Warnings)
 	require.Equal(t, "change m balance [5] to [6]", outline(compare(changed, s)))
 }

@@ -20,7 +20,6 @@ type state struct {
 	rules     []oncelog.RetentionRule
 
 	// The fields below are only set by readState.
-	nodes []oncelog.Member
 	stats oncelog.Stats
 	// removed has, for each of the file's meters, how many removed events it would lack if it were created now.
 	removed map[string]uint64
@@ -35,14 +34,13 @@ func readDefinitions(ctx context.Context, log *client.Client) (_ *state, err err
 	var s state
 	s.rights, err = log.Rights(ctx)
 	if errors.Is(err, oncelog.ErrUnauthorized) {
-		return nil, fmt.Errorf("%w; use --token-file with a token that may define, or an admin's for version 0.8.0", err)
+		return nil, fmt.Errorf("%w; use --token-file with a token that may define", err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !s.may(access.Define) {
-		return nil, errors.New(`the token needs the right define, or admin for version 0.8.0; ` +
-			`create one with "oncelog token create ci --can define"`)
+		return nil, errors.New(`the token needs the right define; create one with "oncelog token create ci --can define"`)
 	}
 	s.schemas, err = log.Schemas(ctx)
 	if err != nil {
@@ -65,11 +63,6 @@ func readState(ctx context.Context, log *client.Client, f *File) (*state, error)
 	if err != nil {
 		return nil, err
 	}
-	view, err := log.Cluster(ctx)
-	if err != nil {
-		return nil, err
-	}
-	s.nodes = view.Nodes
 	s.stats, err = log.Stats(ctx, oncelog.Linearizable)
 	if err != nil {
 		return nil, err
@@ -115,16 +108,4 @@ func (s *state) hasRemovedFrom(topics oncelog.TopicPatterns) bool {
 func (s *state) isPaused() bool {
 	return slices.ContainsFunc(s.rules, func(r oncelog.RetentionRule) bool { return r.Resting }) ||
 		slices.ContainsFunc(s.meters, func(m oncelog.MeterStatus) bool { return m.Paused })
-}
-
-// outdatedNodes returns the nodes that run version 0.8.0 or earlier. A program that was built from source has a version
-// such as 0.8.0+devel both at that release and after it, so the version only decides for a node that doesn't respond.
-func (s *state) outdatedNodes() (names []string) {
-	for _, n := range s.nodes {
-		hasResponded := !n.Clock.IsZero()
-		if n.LatestKind == 0 && (hasResponded || n.Version == "0.8.0") {
-			names = append(names, n.Name)
-		}
-	}
-	return names
 }

@@ -1,7 +1,6 @@
 package definitions
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
@@ -61,7 +60,6 @@ func (p *Plan) planThresholds() {
 		p.add(t.table, step)
 
 		p.needAdmin(t.table, "")
-		p.needUpgrade(t.table, thresholdsKey)
 		if has.IsZero() && len(watched) > oncelog.MaxMetersWithThresholds {
 			p.refuse(t.table, "", "only %d meters can have thresholds; remove another meter's with off = true",
 				oncelog.MaxMetersWithThresholds)
@@ -83,23 +81,10 @@ func (p *Plan) mentionOldRules(t table) {
 	}
 }
 
-// noteOnRules describes the rules that a balance's new or changed thresholds get, if that could be a surprise.
+// noteOnRules tells the user if changed thresholds switch a balance from the old rules to the new ones.
 func (p *Plan) noteOnRules(name string) string {
-	m := find(p.plannedMeters(), func(m oncelog.Meter) bool { return m.Name == name })
-	has := p.state.meter(name)
-	switch {
-	case m == nil || !m.IsBalance() || has != nil && has.NewRules:
-		return ""
-	case slices.ContainsFunc(p.state.nodes, lacksNewRules):
-		return ", with the rules of 0.9.0, because not all nodes are upgraded"
-	case has != nil: // a new balance would put this note into every cluster's first plan
-		return ", with the new rules, which prevents a downgrade to 0.9.0"
+	if has := p.state.meter(name); has != nil && has.HasOldRules() {
+		return ", with the new rules"
 	}
 	return ""
 }
-
-// lacksNewRules reports whether a node has responded, and doesn't know the new rules.
-func lacksNewRules(n oncelog.Member) bool { return !n.Clock.IsZero() && n.LatestKind < newRulesKind }
-
-// newRulesKind is raftfsm.KindNoticeRules, which clients can't import.
-const newRulesKind = 16

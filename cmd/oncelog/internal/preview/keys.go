@@ -2,7 +2,6 @@ package preview
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +23,7 @@ func PinnedKeys(
 		return ""
 	}
 	dates, err := log.FutureDates(ctx, rule.Topic)
-	if err != nil && !errors.Is(err, oncelog.ErrNotFound) { // an earlier version can't tell
+	if err != nil {
 		return fmt.Sprintf("an event that is dated in the future would keep the existing keys, but looking for one has failed (%v)", err)
 	}
 	maps.DeleteFunc(dates, func(topic string, _ time.Time) bool { return ruleOf(topic) != rule })

@@ -2,12 +2,9 @@ package preview
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -31,7 +28,7 @@ func Rule(
 	if err != nil {
 		return nil, err
 	}
-	old, err := countOld(ctx, log, rule, stats.Unique)
+	old, err := countOld(ctx, log, rule)
 	if err != nil {
 		return nil, err
 	}
@@ -55,17 +52,12 @@ func Rule(
 }
 
 // countOld returns how many events of each topic are older than a rule allows.
-func countOld(
-	ctx context.Context, log *client.Client, rule oncelog.RetentionRule, newest uint64,
-) (map[string]uint64, error) {
+func countOld(ctx context.Context, log *client.Client, rule oncelog.RetentionRule) (map[string]uint64, error) {
 	old := make(map[string]uint64)
 	if rule.MaxAge == 0 {
 		return old, nil
 	}
 	young, err := log.RetentionCutoff(ctx, rule.MaxAge)
-	if errors.Is(err, oncelog.ErrNotFound) { // an earlier version, for which the clock gives an upper bound
-		young, err = FirstStoredSince(ctx, log, time.Now().Add(-rule.MaxAge), newest)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -78,27 +70,4 @@ func countOld(
 		old[row.By[0].Text] = row.Count
 	}
 	return old, err
-}
-
-// FirstStoredSince returns the position that separates the events stored before a time from the
-// others. It uses a binary search, because processed_at grows with the position.
-func FirstStoredSince(ctx context.Context, log *client.Client, since time.Time, newest uint64) (uint64, error) {
-	low, high := uint64(1), newest+1
-	for low < high {
-		middle, isOld := low+(high-low)/2, true // retention removes the oldest events, so a gap counts as old
-		last := oncelog.Query{Before: middle + 1, Order: oncelog.ByIDDescending, Limit: 1}
-		err := cli.EachEvent(log.Events(ctx, last, oncelog.Linearizable), func(r *oncelog.Record) error {
-			isOld = r.ProcessedAt.Before(since)
-			return nil
-		})
-		switch {
-		case err != nil:
-			return 0, err
-		case isOld:
-			low = middle + 1
-		default:
-			high = middle
-		}
-	}
-	return low, nil
 }

@@ -13,11 +13,8 @@ import (
 
 // pausedMeters returns the meters whose rows have stopped expiring after a restore.
 func pausedMeters(ctx context.Context, log *client.Client) ([]oncelog.MeterStatus, error) {
-	// A stale read also works while some nodes don't know meters. The caller's read has brought the node up to date.
+	// A stale read is enough, because the caller's read has brought the node up to date.
 	all, err := log.Meters(ctx, oncelog.Stale)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil, nil
-	}
 	return slices.DeleteFunc(all, func(m oncelog.MeterStatus) bool { return !m.Paused }), err
 }
 

@@ -100,7 +100,8 @@ func (o *historyOptions) show(ctx context.Context, c *console.Console, log *clie
 	return current.show(ctx, c, log, name)
 }
 
-// read only asks for a table's partial history after a refusal, because nodes of version 0.7.0 reject that request.
+// read only asks for a table's partial history after a refusal, because a partial history can lack figures even if
+// none of the group's events is missing.
 func (o *historyOptions) read(
 	ctx context.Context, log *client.Client, m *oncelog.MeterStatus, consistency oncelog.Consistency,
 ) (oncelog.BalanceHistory, error) {
@@ -114,11 +115,7 @@ func (o *historyOptions) read(
 	}
 	q := o.query
 	q.Partial = true
-	h, err := log.MeterHistory(ctx, m.Name, q, consistency)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return h, refusal
-	}
-	return h, err
+	return log.MeterHistory(ctx, m.Name, q, consistency)
 }
 
 // explainPartialHistory describes what a partial history lacks.

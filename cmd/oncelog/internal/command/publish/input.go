@@ -250,18 +250,10 @@ func (p *publication) rejection(e *oncelog.Event, faults []oncelog.FieldError) e
 		texts = append(texts, advice)
 	}
 	err := errors.New("the node rejects " + strings.Join(texts, "; "))
-	if isTooOld(faults[0]) {
+	if faults[0].Code == oncelog.FieldTooOld {
 		return tooOldError{err}
 	}
 	return err
-}
-
-func isTooOld(f oncelog.FieldError) bool {
-	if f.Code != "" {
-		return f.Code == oncelog.FieldTooOld
-	}
-	// Nodes up to version 0.10.0 send no code.
-	return f.Pointer == "/timestamp" && strings.HasPrefix(f.Detail, "is too old to check for duplicates")
 }
 
 // tooOldError is the rejection of an event from before its topic's key horizon.

@@ -2,15 +2,12 @@ package publish
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -27,8 +24,8 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ruleTimeout)
 	defer cancel()
-	keep := keepKeysOf(ctx, log, o.event.Topic)
-	if keep == 0 {
+	keep, err := log.KeepKeys(ctx, o.event.Topic)
+	if err != nil || keep == 0 {
 		return ""
 	}
 	events, remedy := "the same events", "add --timestamp with a fixed time"
@@ -58,15 +55,4 @@ func isFixedTime(text string) bool {
 	at, err := query.ParseTime(text, time.UTC, now)
 	later, _ := query.ParseTime(text, time.UTC, now.AddDate(1, 0, 0))
 	return err == nil && at.Equal(later)
-}
-
-// keepKeysOf returns after how long a topic's keys can expire, or 0.
-func keepKeysOf(ctx context.Context, log *client.Client, topic string) time.Duration {
-	keep, err := log.KeepKeys(ctx, topic)
-	if !errors.Is(err, oncelog.ErrNotFound) {
-		return keep
-	}
-	// An earlier version only has the rules. It logs a refusal if the token may not read them.
-	rules, _ := log.Retention(ctx)
-	return ruleset.Finder(rules)(topic).KeepKeys
 }

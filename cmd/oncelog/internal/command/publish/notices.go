@@ -59,7 +59,7 @@ func (p *publication) noticeTopic(ctx context.Context, meter string) (string, er
 	switch {
 	case errors.Is(err, oncelog.ErrForbidden):
 		p.say("warning: the token can't read the meters, so saved notices are published too, and may conflict with new ones")
-	case err != nil && !errors.Is(err, errors.ErrUnsupported):
+	case err != nil:
 		return "", fmt.Errorf("the input has notices, but the meters' thresholds can't be read: %w", err)
 	}
 	p.noticeTopics = make(map[string]string)

@@ -18,8 +18,7 @@ import (
 )
 
 // nodeWithHorizon returns the URL of a node whose keys from before 2026 have expired, and which rejects the customer "bad".
-// tooOld has the JSON members that describe an older timestamp.
-func nodeWithHorizon(t *testing.T, tooOld string) string {
+func nodeWithHorizon(t *testing.T) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/publish/batch" {
 			http.NotFound(w, r)
@@ -35,7 +34,7 @@ func nodeWithHorizon(t *testing.T, tooOld string) string {
 				faults = append(faults, fmt.Sprintf(`{"pointer":"/%d/payload","detail":"is bad"}`, i))
 			}
 			if e.Timestamp.Before(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)) {
-				faults = append(faults, fmt.Sprintf(`{"pointer":"/%d/timestamp",%s}`, i, tooOld))
+				faults = append(faults, fmt.Sprintf(`{"pointer":"/%d/timestamp","code":"too_old","detail":"has other words"}`, i))
 			}
 		}
 		if faults == nil {
@@ -53,18 +52,7 @@ func nodeWithHorizon(t *testing.T, tooOld string) string {
 
 func TestAGrowingTableLoadsAfterItsFirstKeysExpire(t *testing.T) {
 	t.Parallel()
-	for name, tooOld := range map[string]string{
-		"by the code":            `"code":"too_old","detail":"has other words"`,
-		"by the words of 0.10.0": `"detail":"is too old to check for duplicates; …"`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			loadGrowingTable(t, nodeWithHorizon(t, tooOld))
-		})
-	}
-}
-
-func loadGrowingTable(t *testing.T, node string) {
+	node := nodeWithHorizon(t)
 	publish := func(flags, rows string) string {
 		var said clitest.Buffer
 		table := "customer,at\n" + strings.Repeat("acme,2025-01-01T00:00:00Z\n", 250) + rows

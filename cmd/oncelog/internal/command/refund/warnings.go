@@ -51,16 +51,12 @@ func (o *command) warnOfMeters(ctx context.Context, events []*event) error {
 	return o.warnOfManualRefunds(ctx, events, meters)
 }
 
-// staysChargedIn reports whether a balance without the refund's topic may have charged for the event.
+// staysChargedIn reports whether a balance without the refund's topic has charged for the event.
 func (e *event) staysChargedIn(m *oncelog.Meter) bool {
-	switch e.state {
-	case refundable: // Nodes of version 0.11.0 name no balances, and after the refund, it's too late to add the topic.
-		return m.Topics.Match(e.Topic)
-	case free:
+	if e.state == free {
 		return strings.Contains(e.reason, "the balance "+m.Name+" has counted it")
-	default:
-		return slices.Contains(e.stillCharged, m.Name)
 	}
+	return slices.Contains(e.stillCharged, m.Name)
 }
 
 // warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.

@@ -110,14 +110,14 @@ func (c *Client) Retention(ctx context.Context) ([]oncelog.RetentionRule, error)
 }
 
 // RetentionCutoff returns the position of the first event that a rule with this [oncelog.RetentionRule.MaxAge] would
-// keep now. The error is an [oncelog.ErrNotFound] if the node runs version 0.7.0 or earlier.
+// keep now.
 func (c *Client) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
 	path := fmt.Sprintf("/retention/cutoff?max_age_seconds=%d", age/time.Second)
 	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeCutoff)
 }
 
 // KeepKeys returns after how long a topic's keys can expire, or 0 if they are permanent. It only needs the right to
-// publish to the topic. A node of an earlier version returns an [oncelog.ErrNotFound].
+// publish to the topic.
 func (c *Client) KeepKeys(ctx context.Context, topic string) (time.Duration, error) {
 	path := "/retention/keys?topic=" + url.QueryEscape(topic)
 	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeKeepKeys)
@@ -125,7 +125,7 @@ func (c *Client) KeepKeys(ctx context.Context, topic string) (time.Duration, err
 
 // FutureDates returns the greatest timestamp of each topic that matches a name or a prefix, has never had
 // [oncelog.RetentionRule.KeepKeys], and has had an event dated more than a day ahead. Such a rule wouldn't let the topic's
-// existing keys expire before that time. A node of an earlier version returns an [oncelog.ErrNotFound].
+// existing keys expire before that time.
 func (c *Client) FutureDates(ctx context.Context, topic string) (map[string]time.Time, error) {
 	path := "/retention/future?topic=" + url.QueryEscape(topic)
 	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeFutureDates)
@@ -155,13 +155,13 @@ func (c *Client) RemoveRetention(ctx context.Context, topic string) error {
 
 // ReportBackup tells the nodes whether a nightly backup was saved and verified, for their metrics.
 // Nodes don't replicate reports, so ReportBackup sends one request to each target. It returns nil if
-// at least one node has recorded the report. Nodes before version 0.3.0 record none.
+// at least one node has recorded the report.
 func (c *Client) ReportBackup(ctx context.Context, saved bool) error {
 	return c.report(ctx, "/backup/reports", wire.AppendBackupReport(nil, saved))
 }
 
 // ReportExport is [Client.ReportBackup] for a run of the export with the given name. It only needs the
-// right to read. Nodes before version 0.4.0 record no such reports.
+// right to read.
 func (c *Client) ReportExport(ctx context.Context, name string, saved bool) error {
 	return c.report(ctx, "/export/reports", wire.AppendExportReport(nil, wire.ExportReport{Name: name, Saved: saved}))
 }

@@ -75,7 +75,7 @@ func (s *sizer) nextToOthers(freeLanes int) int {
 	lanes := max(min(freeLanes, 2*s.lastLanes), 1)
 	perLane := firstEvents
 	if s.eventTime > 0 {
-		// With nodes up to 0.11.0, a claim of one event would look like a retry.
+		// Each claim costs a commit, so even slow events come in pairs.
 		perLane = max(int(batchTime/max(s.eventTime, time.Millisecond)), 2)
 	}
 	return min(s.whole, max(lanes*perLane, s.freed))

@@ -36,7 +36,7 @@ func (c *Client) Erasures(ctx context.Context) (oncelog.Erasures, error) {
 }
 
 // ErasedPosition returns the position of the erased event with a key. The error is an [oncelog.ErrNotFound] if no
-// such event was erased, or if the node runs version 0.6.0 or earlier.
+// such event was erased.
 func (c *Client) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {
 	query := url.Values{"topic": {key.Topic}, "event_id": {key.EventID}}
 	r := request{method: http.MethodGet, path: erasuresPath + "/position?" + query.Encode()}

@@ -97,8 +97,7 @@ type unknownError struct {
 
 func (e *unknownError) Error() string {
 	const prefix = "outcome unknown: "
-	// "Not applied" is only true of the last attempt, and would suggest that nothing is stored. Nodes of
-	// earlier versions also put these words into their own unknown outcomes.
+	// "Not applied" is only true of the last attempt, and would suggest that nothing is stored.
 	text := strings.ReplaceAll(e.last.Error(), "not applied: ", "the last attempt failed: ")
 	return prefix + strings.TrimPrefix(text, prefix)
 }

@@ -21,8 +21,8 @@ const holdsPath = "/holds"
 //
 // If the hold isn't granted, the error is an [oncelog.ErrOverLimit], [oncelog.ErrAlreadyStored],
 // [oncelog.ErrAlreadyHeld] or [oncelog.ErrOtherRows]. After an [oncelog.ErrOutcomeUnknown], the hold may
-// have been granted: repeat it, release it, or let it expire. While a node runs a version without holds,
-// or [oncelog.MaxHolds] are open, the client retries.
+// have been granted: repeat it, release it, or let it expire. While [oncelog.MaxHolds] are open, the
+// client retries.
 //
 // Like [Client.Publish], Hold combines the calls of many goroutines into few requests.
 func (c *Client) Hold(ctx context.Context, h oncelog.Hold) (oncelog.HoldReceipt, error) {

@@ -36,13 +36,11 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
 // [oncelog.MaxMeters], and an [oncelog.ErrFixed] if no revision of the meter has this definition. It's an
 // [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter, unless
-// [oncelog.Meter.After] is set, and if a balance can't be built. Like the other
-// methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
+// [oncelog.Meter.After] is set, and if a balance can't be built.
 func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterStatus, error) {
 	if err := m.Validate(); err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	m.Window = oncelog.WindowName(m.Window) // for a node of an earlier version
 	r, err := meterRequest(http.MethodPut, m.Name, "", nil)
 	if err != nil {
 		return oncelog.MeterStatus{}, err
@@ -56,7 +54,6 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 }
 
 // ChangeMeter changes how a meter reads new events, or its protection. Its rows, holds, thresholds and statements stay.
-// The first change in a cluster prevents a downgrade to 0.9.0.
 //
 // The error is an [oncelog.ErrInvalid] if the meter can't be changed like this, and an [oncelog.ErrNotReady] until the
 // meter is ready.
@@ -90,16 +87,15 @@ func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.M
 }
 
 // SetThresholds replaces the thresholds of a meter. They apply to the events after this call. The error is an
-// [oncelog.ErrInvalid] if the meter can't have them, and an [oncelog.ErrNotReady] until the meter is ready, and all
-// nodes support thresholds.
+// [oncelog.ErrInvalid] if the meter can't have them, and an [oncelog.ErrNotReady] until the meter is ready.
 //
-// A balance whose thresholds change gets the new rules if all nodes know them, which prevents a downgrade to 0.9.0.
+// A balance whose thresholds change gets the new rules.
 func (c *Client) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
 	return c.putThresholds(ctx, name, t, nil)
 }
 
 // SetThresholdsWithNewRules is like [Client.SetThresholds], but a balance gets the new rules even if its thresholds stay
-// the same, see [oncelog.MeterStatus.HasOldRules]. The error is an [oncelog.ErrNotReady] until all nodes know these rules.
+// the same, see [oncelog.MeterStatus.HasOldRules].
 func (c *Client) SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
 	return c.putThresholds(ctx, name, t, url.Values{"new_rules": {"true"}})
 }
@@ -190,7 +186,7 @@ func (c *Client) MeterTotals(
 // [Client.Erase]. [Client.Erasures] lists the request, and shows which nodes are pending.
 func (c *Client) Forget(ctx context.Context, f oncelog.Forgetting) (oncelog.Forgotten, error) {
 	parameters := url.Values{"where": f.Where}
-	if f.Reason != "" { // earlier versions reject the parameter
+	if f.Reason != "" {
 		parameters.Set("reason", f.Reason)
 	}
 	r, err := meterRequest(http.MethodDelete, f.Meter, "/totals", parameters)

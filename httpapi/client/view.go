@@ -69,8 +69,8 @@ func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.R
 // error instead. The next call continues where this one has stopped, unless the view must start over. Concurrent
 // calls share their requests, and a wait for another call that makes no progress counts toward the client's timeout.
 //
-// Unless ctx has a deadline, Read takes as long as it keeps loading events. One of the client's targets must have
-// version 0.12.0 or later, and so must every node behind a load balancer. Otherwise, the error is an [errors.ErrUnsupported].
+// Unless ctx has a deadline, Read takes as long as it keeps loading events. A proxy must pass on the headers Prefer
+// and Oncelog-Epoch. Otherwise, the error is an [errors.ErrUnsupported].
 // A panic in apply or read reaches the caller.
 //
 // Only one read or apply runs at a time, so read should copy what it needs, and return. It must not change or keep

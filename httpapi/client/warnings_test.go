@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -16,33 +15,15 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// beforeLists responds like a node without conditions for lists, and without warnings.
-func beforeLists(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Has("lists") {
-		const detail = `unknown parameter "lists"`
-		fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail})(w, r)
-		return
-	}
-	_, _ = io.WriteString(w, `{"count":7,"rows":[{"count":7}],"removed":3}`)
-}
-
-func TestNodeWithoutListsNeverMisreadsThem(t *testing.T) {
+func TestARequestIsMarkedIfItLooksIntoLists(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newClient(t, []string{newNode(t, beforeLists).URL})
-		for where, usesLists := range map[string]bool{
-			"tags[]!=a": true, " ! a.b[12].c": true, "[]": true,
-			`"tags[]"=a`: false, "/payload/a[]": false, "a=[]": false,
-		} {
-			a := oncelog.Aggregation{Query: oncelog.Query{Where: []string{where}}}
-			totals, err := c.Aggregate(t.Context(), a, oncelog.Linearizable)
-			require.Equal(t, usesLists, errors.Is(err, errors.ErrUnsupported), where)
-			if !usesLists {
-				// Such a node doesn't know whether the removed events were in the range.
-				require.Equal(t, []oncelog.Warning{oncelog.RemovedWarning(3)}, totals.Warnings)
-			}
-		}
-	})
+	for where, usesLists := range map[string]bool{
+		"tags[]!=a": true, " ! a.b[12].c": true, "[]": true,
+		`"tags[]"=a`: false, "/payload/a[]": false, "a=[]": false,
+	} {
+		parameters := wire.QueryParameters(&oncelog.Query{Where: []string{where}}, oncelog.Linearizable)
+		require.Equal(t, usesLists, parameters.Has(wire.ListsParameter), where)
+	}
 }
 
 func TestANarrowedConsumerIsLoggedUnlessTheCallerListens(t *testing.T) {

@@ -87,7 +87,6 @@ async function refresh(signal) {
   if (described !== questionOf(state)) showControls(meter, state);
   const regrouping = regroupingOf(meter, state);
   const { by = meter.by, window = meter.window, distinct } = regrouping;
-  // Earlier versions reject the parameter also, but then no meter has further functions.
   const params = { ...selectionOf({ ...meter, window }, state), ...regrouping, also: meter.also && true };
   const top = Number(state.top ?? defaultTop);
   if (state.debtors && params.where.length < meter.by?.length) return showDebtors(meter, params.where, state.debtors, top, signal);

@@ -85,8 +85,7 @@ export class Totals {
     const params = { ...this.params, top: this.by && this.top };
     const response = await get('aggregate', params, signal);
     const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups, missing_columns: missingColumns } = response;
-    // A node of an earlier version sends no warnings, and doesn't know when removed events happened.
-    const mayLackRemoved = warnings?.some(isAboutRetention) ?? true;
+    const mayLackRemoved = warnings.some(isAboutRetention);
     Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups, missingColumns });
     this.#setWarnings(warnings);
     if (this.isAdditive) {

@@ -22,30 +22,25 @@ type statsDocument struct {
 }
 
 type topicDocument struct {
-	Topic    string `json:"topic"`
-	Count    uint64 `json:"count"`
-	FirstID  uint64 `json:"first_id"`
-	LastID   uint64 `json:"last_id"`
-	Retained uint64 `json:"retained"`
-	Bytes    uint64 `json:"bytes"`
-	// Keys is nil in the response of an earlier version, whose keys are all permanent.
-	Keys       *uint64   `json:"keys"`
+	Topic      string    `json:"topic"`
+	Count      uint64    `json:"count"`
+	FirstID    uint64    `json:"first_id"`
+	LastID     uint64    `json:"last_id"`
+	Retained   uint64    `json:"retained"`
+	Bytes      uint64    `json:"bytes"`
+	Keys       uint64    `json:"keys"`
 	KeyHorizon time.Time `json:"key_horizon,omitzero"`
 }
 
 func newTopicDocument(t *oncelog.TopicStats) topicDocument {
-	return topicDocument{t.Topic, t.Count, t.FirstID, t.LastID, t.Retained, t.Bytes, new(t.Keys()), t.KeyHorizon}
+	return topicDocument{t.Topic, t.Count, t.FirstID, t.LastID, t.Retained, t.Bytes, t.Keys(), t.KeyHorizon}
 }
 
 func (d *topicDocument) stats() oncelog.TopicStats {
-	t := oncelog.TopicStats{
+	return oncelog.TopicStats{
 		Topic: d.Topic, Count: d.Count, FirstID: d.FirstID, LastID: d.LastID, Retained: d.Retained, Bytes: d.Bytes,
-		KeyHorizon: d.KeyHorizon,
+		ExpiredKeys: d.Count - d.Keys, KeyHorizon: d.KeyHorizon,
 	}
-	if d.Keys != nil {
-		t.ExpiredKeys = d.Count - *d.Keys
-	}
-	return t
 }
 
 type clusterDocument struct {

@@ -1,6 +1,6 @@
 package wire
 
-// lostReplyDocument isn't strict, because earlier versions accept any object.
+// lostReplyDocument isn't strict, so that a request with unknown fields keeps working.
 type lostReplyDocument struct {
 	Topic *requiredText `json:"topic"`
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// ListsParameter marks a request whose conditions may look into lists. A node of an earlier version
-// would take their brackets for part of a name, and select other events. It rejects this parameter.
+// ListsParameter marks a request whose conditions may look into lists. Only a permalink needs it: without
+// this parameter, its brackets are part of a name, as they were in the oldest permalinks.
 const ListsParameter = "lists"
 
 // listCondition matches at least the conditions that look into lists. Parsing them would make every
@@ -19,7 +19,7 @@ const ListsParameter = "lists"
 var listCondition = regexp.MustCompile(`^ *!? *([^"/=<>~ ][^=<>~]*)?\[\d*\]`)
 
 // QueryParameters returns the parameters of GET /events for a query. They leave out the query's Log,
-// which nodes of version 0.1.0 accept only as a header.
+// which the client sends as a header.
 func QueryParameters(q *oncelog.Query, c oncelog.Consistency) url.Values {
 	p := make(parameters)
 	p.set(q.After > 0, "after", numberText(q.After))

@@ -191,11 +191,7 @@ func (d *rowDecoder) readTotals(r io.Reader) (oncelog.Totals, error) {
 	if len(doc.Rows) == 0 {
 		doc.Rows = nil
 	}
-	switch {
-	case doc.Warnings == nil && doc.Removed > 0:
-		// The node runs a version without warnings, which doesn't know when removed events happened.
-		doc.Warnings = []oncelog.Warning{oncelog.RemovedWarning(doc.Removed)}
-	case len(doc.Warnings) == 0:
+	if len(doc.Warnings) == 0 {
 		doc.Warnings = nil
 	}
 	return oncelog.Totals(doc), err

@@ -228,7 +228,7 @@ class Hold:
 
     @property
     def window_ends(self) -> dict[str, datetime]:
-        """When the hold's window ends in each meter that has windows. It's empty with nodes up to version 0.8.0."""
+        """When the hold's window ends in each meter that has windows."""
         return self._hold.window_ends
 
     def settle(self, changes: Payload | None = None) -> Receipt:

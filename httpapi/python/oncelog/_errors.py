@@ -21,7 +21,6 @@ class OverLimit(Error):
     `balances` ignores holds, so it tells an empty balance from one that open holds have reserved.
 
     `retry_at` is when the windows of all exceeded limits have ended. It's None if new windows won't help.
-    Nodes up to version 0.8.0 send neither `retry_at` nor `window_ends`.
     """
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:

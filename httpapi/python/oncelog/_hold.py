@@ -34,7 +34,7 @@ class AsyncHold:
         self._terms: dict[str, Any] = {"limits": limits, "holder": uuid.uuid4().hex}
         if ttl is not None:
             self._terms["ttl"] = ttl
-        self._needed: list[str] = []  # the fields that its meters need. Nodes up to 0.5.0 name none.
+        self._needed: list[str] = []  # the fields that its meters need
         self._settlements = 0  # that were sent, and not rejected
         self._released = False
 

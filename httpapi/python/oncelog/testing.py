@@ -6,16 +6,13 @@ import os
 import subprocess
 from contextlib import closing
 from datetime import date, datetime, timedelta
-from http.client import HTTPConnection, HTTPMessage
+from http.client import HTTPConnection
 from typing import Any
 
 from ._errors import Error, Invalid, Unavailable
 from ._json import moment
 
-_MISSING = {
-    "/test/clock": 'the node has no test clock: use Node(clock="2030-01-15"), or set oncelog_clock in pytest.ini',
-    "/test/lose-next-reply": "this version of the oncelog program can't lose a reply: get the current one",
-}
+_NO_CLOCK = 'the node has no test clock: use Node(clock="2030-01-15"), or set oncelog_clock in pytest.ini'
 
 
 class Node:
@@ -47,7 +44,7 @@ class Node:
 
     def now(self) -> datetime:
         """Return the time of the test clock, which keeps running."""
-        result, _ = self._call("GET", "/test/clock")
+        result = self._call("GET", "/test/clock")
         return moment(result["now"])
 
     def advance(self, by: str | float | timedelta | None = None, *, to: str | date | None = None) -> datetime:
@@ -60,7 +57,7 @@ class Node:
             body["by"] = _duration_text(by)
         if to is not None:
             body["to"] = _date_text(to)
-        result, _ = self._call("POST", "/test/clock", json.dumps(body))
+        result = self._call("POST", "/test/clock", json.dumps(body))
         return moment(result["now"])
 
     def lose_next_reply(self, topic: str | None = None) -> None:
@@ -69,11 +66,9 @@ class Node:
         With `topic`, only a call with an event of that topic counts. A refund's topic is its `to`, usually "refund".
         """
         body = {} if topic is None else {"topic": topic}
-        _, headers = self._call("POST", "/test/lose-next-reply", json.dumps(body))
-        if topic is not None and "Oncelog-Loss" not in headers:
-            raise Invalid("this version of the oncelog program can't lose the reply for a topic: get the current one")
+        self._call("POST", "/test/lose-next-reply", json.dumps(body))
 
-    def _call(self, method: str, path: str, body: str | None = None) -> tuple[Any, HTTPMessage]:
+    def _call(self, method: str, path: str, body: str | None = None) -> Any:
         # A client would retry, and so advance twice.
         try:
             with closing(HTTPConnection(self.url.removeprefix("http://"))) as connection:
@@ -82,11 +77,11 @@ class Node:
                 result = json.loads(response.read() or "{}")
         except OSError as error:
             raise Unavailable(f"the node at {self.url} has stopped: {error}") from None
-        if response.status == 404:
-            raise Invalid(_MISSING[path], result)
+        if response.status == 404 and path == "/test/clock":
+            raise Invalid(_NO_CLOCK, result)
         if response.status >= 400:
             raise (Unavailable if response.status >= 500 else Invalid)(result["detail"], result)
-        return result, response.headers
+        return result
 
     def stop(self) -> None:
         """Stop the node, and wait until it has removed its data."""

@@ -123,9 +123,7 @@ export class Client {
     }
     async meterHistory(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/history`;
-        // Nodes of version 0.7.0 reject the parameter, even if it's false.
-        const partial = query.partial || undefined;
-        return report(this.#cluster, path, { ...query, where: conditions(query.where), partial }, "lines");
+        return report(this.#cluster, path, { ...query, where: conditions(query.where) }, "lines");
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {

@@ -16,7 +16,7 @@ export declare class OverLimit extends OncelogError {
     readonly balances: Amounts;
     /** The end of the meter's window, if it has one. */
     readonly resets: Date | undefined;
-    /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+    /** The end of the window in each meter that has windows. */
     readonly windowEnds: Record<string, Date>;
     /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
     readonly retryAt: Date | undefined;

@@ -11,12 +11,12 @@ export class Hold {
     totals = {};
     /** What was left of each limit then, after all holds, including this one. */
     left = {};
-    /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+    /** When the hold's window ends in each meter that has windows. */
     windowEnds = {};
     #cluster;
     #terms;
     #event;
-    #needed = []; // the fields that its meters need. Nodes up to 0.5.0 name none.
+    #needed = []; // the fields that its meters need
     #settlements = 0; // that were sent, and not rejected
     constructor(cluster, estimate, ttl) {
         const { limits, ...event } = copy(estimate);

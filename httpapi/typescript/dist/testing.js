@@ -7,7 +7,6 @@ import { text } from "node:stream/consumers";
 import { Invalid, OncelogError, rejectUnknown, Unavailable } from "./errors.js";
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
-const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 /** Starts an empty node. It ends with stop(), or with this process. */
 export async function startNode({ apply, clock } = {}) {
@@ -40,9 +39,7 @@ async function loseNextReplyAt(url, options) {
         throw new Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
     const { topic, ...unknown } = options;
     rejectUnknown(unknown);
-    const { headers } = await call("POST", url, { topic });
-    if (topic !== undefined && !headers["oncelog-loss"])
-        throw new Invalid(TOO_OLD);
+    await call("POST", url, { topic });
 }
 const missingClock = {
     now: () => {
@@ -79,11 +76,9 @@ async function call(method, url, body) {
         throw new Unavailable(`the node has stopped: ${error.message}`);
     });
     const result = JSON.parse((await text(response)) || "{}");
-    if (response.statusCode === 404)
-        throw new Invalid(TOO_OLD, result);
     if (response.statusCode >= 500)
         throw new Unavailable(result.detail, result);
     if (response.statusCode >= 400)
         throw new Invalid(result.detail, result);
-    return { now: result.now, headers: response.headers };
+    return result;
 }

@@ -141,9 +141,7 @@ export class Client {
   meterHistory(name: string, query?: HistoryQuery): Promise<History>;
   async meterHistory(name: string, query: Partial<PartialHistoryQuery> = {}): Promise<PartialHistory> {
     const path = `/meters/${encodeURIComponent(name)}/history`;
-    // Nodes of version 0.7.0 reject the parameter, even if it's false.
-    const partial = query.partial || undefined;
-    return report(this.#cluster, path, { ...query, where: conditions(query.where), partial }, "lines");
+    return report(this.#cluster, path, { ...query, where: conditions(query.where) }, "lines");
   }
 
   /** Scans events, and returns their totals. */

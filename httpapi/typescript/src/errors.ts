@@ -22,7 +22,7 @@ export class OverLimit extends OncelogError {
   readonly balances: Amounts = this.problem.balances ?? {};
   /** The end of the meter's window, if it has one. */
   readonly resets: Date | undefined = this.problem.resets && new Date(this.problem.resets);
-  /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+  /** The end of the window in each meter that has windows. */
   readonly windowEnds: Record<string, Date> = dates(this.problem.window_ends);
   /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
   readonly retryAt: Date | undefined = this.problem.retry_at ? new Date(this.problem.retry_at) : undefined;

@@ -14,12 +14,12 @@ export class Hold {
   totals: Amounts = {};
   /** What was left of each limit then, after all holds, including this one. */
   left: Amounts = {};
-  /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+  /** When the hold's window ends in each meter that has windows. */
   windowEnds: Record<string, Date> = {};
   readonly #cluster: Cluster;
   readonly #terms;
   #event: SentEvent;
-  #needed: string[] = []; // the fields that its meters need. Nodes up to 0.5.0 name none.
+  #needed: string[] = []; // the fields that its meters need
   #settlements = 0; // that were sent, and not rejected
 
   private constructor(cluster: Cluster, estimate: SentEvent, ttl: number | string | undefined) {

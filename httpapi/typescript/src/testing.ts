@@ -1,14 +1,13 @@
 // A fresh node for each test. It's the real program, started with "oncelog serve --temporary".
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { type IncomingHttpHeaders, request } from "node:http";
+import { request } from "node:http";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { Invalid, OncelogError, rejectUnknown, Unavailable } from "./errors.js";
 
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
   "and put it on the PATH or name it in ONCELOG_BINARY";
-const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 
 export interface TestNode {
@@ -70,8 +69,7 @@ async function loseNextReplyAt(url: string, options: { topic?: string }): Promis
   if (typeof options !== "object") throw new Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
   const { topic, ...unknown } = options;
   rejectUnknown(unknown);
-  const { headers } = await call("POST", url, { topic });
-  if (topic !== undefined && !headers["oncelog-loss"]) throw new Invalid(TOO_OLD);
+  await call("POST", url, { topic });
 }
 
 type Clock = Pick<TemporaryNode, "now" | "advance">;
@@ -106,15 +104,14 @@ function dateText(date: string | Date): string {
 }
 
 /** Sends one request. A client would retry, and so advance twice. */
-async function call(method: string, url: string, body?: object): Promise<{ now: string; headers: IncomingHttpHeaders }> {
+async function call(method: string, url: string, body?: object): Promise<{ now: string }> {
   const sent = request(url, { method, agent: false, headers: { "Content-Type": "application/json" } });
   sent.end(JSON.stringify(body));
   const [response] = await once(sent, "response").catch((error) => {
     throw new Unavailable(`the node has stopped: ${error.message}`);
   });
   const result = JSON.parse((await text(response)) || "{}");
-  if (response.statusCode === 404) throw new Invalid(TOO_OLD, result);
   if (response.statusCode >= 500) throw new Unavailable(result.detail, result);
   if (response.statusCode >= 400) throw new Invalid(result.detail, result);
-  return { now: result.now, headers: response.headers };
+  return result;
 }

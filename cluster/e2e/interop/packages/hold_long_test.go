@@ -151,7 +151,7 @@ func TestASettlementOnlyNeedsTheFieldsOfItsMeters(t *testing.T) {
 		}
 		s.log.call("meter_totals", s.name).returns(`{"rows":[{"count":5,"sum":{"usage.total":"15"}}]}`)
 
-		// Nodes up to 0.5.0 don't name the fields.
+		// A node leaves out the list of fields if it's empty.
 		s.front.set(first(1, respond(200, `{"status":"held"}`)))
 		s.log.call("hold", s.name, estimate, with{"limits": obj{s.name: 100}}).object().call("settle", obj{"usage": obj{"total": 3}}).stores()
 	})

@@ -19,7 +19,7 @@ func MeterOfNotice(e *oncelog.Event) (meter string, isNotice bool) {
 
 // OldRules describes the rules of [oncelog.MeterStatus.HasOldRules], and leads to a [NewRulesCommand].
 const OldRules = "the rules of version 0.9.0, which can repeat or miss a notice. " +
-	"Once all nodes are upgraded, this switches to the new rules, and prevents a downgrade:"
+	"This switches to the new rules:"
 
 // NewRulesCommand returns the command that gives a balance's thresholds the new rules.
 func NewRulesCommand(meter string) string { return MeterCommand("thresholds", meter, "--new-rules") }

@@ -23,7 +23,7 @@ type Warner struct {
 	Printed []oncelog.Warning
 }
 
-// StartWarning prints the doubts about the selection, which a node of an earlier version wouldn't send.
+// StartWarning prints the doubts about the selection before any request is sent.
 // Reads that use the returned context print the node's warnings too.
 func (s *Selection) StartWarning(ctx context.Context, c *console.Console) context.Context {
 	s.Warner = &Warner{Console: c}

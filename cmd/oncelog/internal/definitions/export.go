@@ -30,8 +30,8 @@ func (s *state) text() string {
 	}
 	for _, m := range s.meters {
 		keys := append(meterKeys(s.exported(m.Meter)), protectionKeys(&m.Protected)...)
-		// Omitted conditions stay, so a check wouldn't notice if someone added one. The same goes for
-		// aliases, but version 0.9.0 would reject their key.
+		// Omitted conditions stay, so a check wouldn't notice if someone added one. Omitted aliases stay too,
+		// but few meters have any, so the file doesn't list an empty key for them.
 		if len(m.Where) == 0 {
 			find(keys, func(k key) bool { return k.name == "where" }).field = &emptyList{}
 		}

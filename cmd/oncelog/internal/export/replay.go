@@ -290,7 +290,7 @@ func (r *Replay) checkUnreadable(ctx context.Context, first uint64) error {
 		default:
 			return err
 		}
-		// An older node, or a token without admin, can't tell. The advice below still applies then.
+		// A token without admin can't tell. The advice below still applies then.
 		if id, err := r.ErasedPosition(ctx, exported.Key()); err == nil && id == exported.ID {
 			return nil
 		}

@@ -126,9 +126,7 @@ class Client {
     }
     async meterHistory(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/history`;
-        // Nodes of version 0.7.0 reject the parameter, even if it's false.
-        const partial = query.partial || undefined;
-        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where), partial }, "lines");
+        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) }, "lines");
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {

@@ -24,7 +24,7 @@ class OverLimit extends OncelogError {
     balances = this.problem.balances ?? {};
     /** The end of the meter's window, if it has one. */
     resets = this.problem.resets && new Date(this.problem.resets);
-    /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+    /** The end of the window in each meter that has windows. */
     windowEnds = (0, dates_js_1.dates)(this.problem.window_ends);
     /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
     retryAt = this.problem.retry_at ? new Date(this.problem.retry_at) : undefined;

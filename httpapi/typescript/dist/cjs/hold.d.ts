@@ -7,7 +7,7 @@ export declare class Hold {
     totals: Amounts;
     /** What was left of each limit then, after all holds, including this one. */
     left: Amounts;
-    /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+    /** When the hold's window ends in each meter that has windows. */
     windowEnds: Record<string, Date>;
     private constructor();
     /** Publishes the estimate with these top-level fields replaced. No limit applies: the work is done. */

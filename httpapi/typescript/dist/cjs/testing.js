@@ -10,7 +10,6 @@ const consumers_1 = require("node:stream/consumers");
 const errors_js_1 = require("./errors.js");
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
-const TOO_OLD = `the oncelog program is too old for this call; ${ADVICE}`;
 const NO_CLOCK = 'the node has no test clock: use startNode({ clock: "2030-01-15" })';
 /** Starts an empty node. It ends with stop(), or with this process. */
 async function startNode({ apply, clock } = {}) {
@@ -44,9 +43,7 @@ async function loseNextReplyAt(url, options) {
         throw new errors_js_1.Invalid('to name a topic, write loseNextReply({ topic: "usage" })');
     const { topic, ...unknown } = options;
     (0, errors_js_1.rejectUnknown)(unknown);
-    const { headers } = await call("POST", url, { topic });
-    if (topic !== undefined && !headers["oncelog-loss"])
-        throw new errors_js_1.Invalid(TOO_OLD);
+    await call("POST", url, { topic });
 }
 const missingClock = {
     now: () => {
@@ -83,11 +80,9 @@ async function call(method, url, body) {
         throw new errors_js_1.Unavailable(`the node has stopped: ${error.message}`);
     });
     const result = JSON.parse((await (0, consumers_1.text)(response)) || "{}");
-    if (response.statusCode === 404)
-        throw new errors_js_1.Invalid(TOO_OLD, result);
     if (response.statusCode >= 500)
         throw new errors_js_1.Unavailable(result.detail, result);
     if (response.statusCode >= 400)
         throw new errors_js_1.Invalid(result.detail, result);
-    return { now: result.now, headers: response.headers };
+    return result;
 }

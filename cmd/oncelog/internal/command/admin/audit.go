@@ -49,8 +49,8 @@ func showAudit(c *console.Console, audit oncelog.Audit) {
 		showChanges(c, audit.Changes)
 	}
 	if len(audit.Missing) > 0 {
-		c.Print("\n%s", c.Wrap(fmt.Sprintf("Changes made through %s are missing. A node can't list them while it's down "+
-			"or runs version 0.9.0 or earlier, so search its output for component=audit.", strings.Join(audit.Missing, " or "))))
+		c.Print("\n%s", c.Wrap(fmt.Sprintf("Changes made through %s are missing. A node can't list them while it's down, "+
+			"so search its output for component=audit.", strings.Join(audit.Missing, " or "))))
 	}
 }
 

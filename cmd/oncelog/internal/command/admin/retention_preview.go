@@ -58,7 +58,7 @@ func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.
 		c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
 			"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
 		if !m.Protected {
-			c.Say("this protects it against removal, and prevents a downgrade to 0.9.0:")
+			c.Say("this protects it against removal:")
 			c.Say("  %s", cli.MeterCommand("change", m.Name, "--protect"))
 		}
 	}

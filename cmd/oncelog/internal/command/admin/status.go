@@ -234,7 +234,7 @@ func showTestClock(c *console.Console, nodes []oncelog.Member) {
 // showDisks prints a table of its own, because the first one has no room for more columns.
 func showDisks(c *console.Console, nodes []oncelog.Member) {
 	if !slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.StoreBytes > 0 }) {
-		return // earlier versions don't report it
+		return // no node has reported it yet
 	}
 	size := func(bytes uint64) string {
 		if bytes == 0 {

@@ -72,7 +72,7 @@ func TestAuditShowsWholeSubjectsAndMissingNodes(t *testing.T) {
 2027-01-04 12:00  n1    root   192.0.2.8  events erased
 2027-01-04 12:00  n1    ci     192.0.2.7  schema set: a\u001b[2J
 
-Changes made through n3 are missing. A node can't list them while it's down or
-runs version 0.9.0 or earlier, so search its output for component=audit.
+Changes made through n3 are missing. A node can't list them while it's down, so
+search its output for component=audit.
 `, out.String())
 }

@@ -150,8 +150,7 @@ func reportBackup(ctx context.Context, c *console.Console, log *client.Client, s
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ReportTimeout)
 	defer cancel()
 	if err := log.ReportBackup(ctx, saved); err != nil {
-		c.Say("warning: no node has recorded this backup's outcome for the alerts "+
-			"(nodes before version 0.3.0 can't): %v", err)
+		c.Say("warning: no node has recorded this backup's outcome for the alerts: %v", err)
 	}
 }
 

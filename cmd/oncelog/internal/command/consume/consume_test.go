@@ -173,6 +173,7 @@ func TestWebhooksOfConsume(t *testing.T) {
 		h, err := newWebhook(&o)
 		require.NoError(t, err)
 		defer h.http.CloseIdleConnections()
+		h.origin = "0f3c1e9a-6d0c-4c5c-9f3e-2b1f0a8f7c11"
 		return h.send(t.Context(), clitest.Delivery())
 	}
 	patient := consumeOptions{ClientOptions: cli.ClientOptions{Timeout: time.Minute}}
@@ -184,7 +185,7 @@ func TestWebhooksOfConsume(t *testing.T) {
 		require.NoError(t, send("/good", patient))
 		e, err := box.Event(got, body, time.Now())
 		require.NoError(t, err)
-		require.Equal(t, "54107", e.EventID)
+		require.Equal(t, "5439c01c-ad78-591e-accd-9321ba4407b6", e.EventID)
 		require.Equal(t, want, [2]string{got.Get("Content-Type"), string(body)})
 	}
 	require.EqualError(t, send("/moved", patient), "the receiver answered 307 Temporary Redirect")

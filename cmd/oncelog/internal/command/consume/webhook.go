@@ -11,7 +11,6 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -119,10 +118,7 @@ func (h *webhook) noResponse(err error, connected bool) error {
 // id returns the webhook-id of an event. Receivers ignore an id that they have seen before, so it
 // must differ between clusters, and stay the same when the log is restored from a backup.
 func (h *webhook) id(r *oncelog.Record) string {
-	origin, err := uuid.Parse(h.origin)
-	if err != nil { // from a node that doesn't know the origin yet
-		return strconv.FormatUint(r.ID, 10)
-	}
+	origin, _ := uuid.Parse(h.origin) // a node always sends a UUID
 	// The length keeps the topic "a" with the event_id "bc" apart from "ab" with "c".
 	return uuid.NewSHA1(origin, fmt.Appendf(nil, "%d %s%s", len(r.Topic), r.Topic, r.EventID)).String()
 }

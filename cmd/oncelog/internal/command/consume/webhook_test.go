@@ -164,5 +164,4 @@ func TestWebhookIDs(t *testing.T) {
 	for _, other := range []string{id(two, "order", "1", 7), id(one, "order1", "", 7), id(one, "orde", "r1", 7), id(one, "order", "2", 7)} {
 		require.NotEqual(t, first, other)
 	}
-	require.Equal(t, "7", id("", "order", "1", 7), "an older node doesn't know the origin")
 }

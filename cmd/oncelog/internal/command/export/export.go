@@ -257,8 +257,7 @@ func ReportOutcome(ctx context.Context, c *console.Console, log *client.Client, 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ReportTimeout)
 	defer cancel()
 	if err := log.ReportExport(ctx, name, saved); err != nil {
-		c.Say("warning: no node has recorded this export's outcome for the alerts "+
-			"(nodes before version 0.4.0 can't): %v", err)
+		c.Say("warning: no node has recorded this export's outcome for the alerts: %v", err)
 	}
 }
 

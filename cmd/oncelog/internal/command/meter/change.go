@@ -42,7 +42,7 @@ So try a change with --dry-run first. Without flags, the command lists the
 meter's revisions.
 
 Before you exclude events, stop sending limits with them, and refund any wrong
-charges. Any change, including --protect, prevents a downgrade to 0.9.0.`,
+charges.`,
 		Example: `  oncelog meter change wallet --protect
   oncelog meter change wallet --topic usage,batch --dry-run
   oncelog meter change wallet --alias usd=cost

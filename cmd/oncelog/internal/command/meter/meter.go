@@ -135,7 +135,7 @@ func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
 		c.Say("%s", c.Wrap(whyNotReady(m).Error()))
 	case m.IsBalance() && !m.Statements:
 		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
-			"Once all nodes are upgraded, this builds a balance to replace it:"))
+			"This builds a balance to replace it:"))
 		c.Say("  %s", shellwords.RebuildBalance(m, m.Name+"2"))
 		if m.Revisions != nil {
 			c.Say("%s", c.Wrap("the amounts can differ, because that reads all events with the last revision"))

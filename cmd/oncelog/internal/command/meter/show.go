@@ -83,7 +83,7 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if o.query.Usage && m.IsBalance() && len(o.query.Where) < len(m.By) {
 		return cli.Usagef("--usage needs one group; select it with %s", shellwords.Join(flagsForOneGroup(&m.Meter)))
 	}
-	o.query.Also = !m.Also.IsZero() // Earlier versions reject the parameter.
+	o.query.Also = !m.Also.IsZero()
 	busy := console.NewBusyLine(c, "reading rows")
 	busy.Show()
 	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
@@ -124,7 +124,7 @@ func sayWarnings(c *console.Console, warnings []oncelog.Warning) {
 	warner := cli.Warner{Console: c}
 	for _, w := range warnings {
 		switch {
-		// The command's own note on --at says the same, even for a future time, and with a node of an earlier version.
+		// The command's own note on --at says the same, even for a future time.
 		case w.Parameter == "at":
 		case w.Code == oncelog.WarnExpired: // no flag is to blame
 			c.Say("the totals begin at %s, because earlier windows expire", w.Value)

@@ -37,7 +37,7 @@ The flags replace all thresholds of the meter, and apply to new events. Without
 flags, the command shows the current thresholds.
 
 A balance's thresholds from version 0.9.0 keep its rules until you change them,
-or use --new-rules. The new rules prevent a downgrade to 0.9.0.`,
+or use --new-rules.`,
 		Example: `  oncelog meter thresholds wallet --notices billing --percent 80,95 --balance 2
   oncelog meter thresholds tokens --notices billing --percent 80 --of quota
   oncelog meter thresholds tokens --off`,

@@ -157,7 +157,7 @@ test-long: ## the long tests
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
-test-releases: test-long ## the long tests, including the ones that package this version or run an old one
+test-releases: test-long ## the long tests, including the ones that package this version
 
 # Except in the simulation, the nodes of package cluster are separate programs, which the detector doesn't see.
 IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/oncelog/oncelog|.|') ./cluster/clustertest
@@ -241,25 +241,13 @@ minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, con
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
 	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
-.PHONY: packages-earlier
-packages-earlier: ## the scenarios and examples of 0.4.0 to 0.12.0 with today's packages; some with ONLY=Hold
-	cluster/e2e/interop/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier c145eb6a29bf646a5098e3b37b01d3b0b89aa91e -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 24d622b116ef46337777ffce0e7efc7977d5e1b2 -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 53b1083414478c5612f84405dcfb56cbc4cbbdc3 -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier b57fce598dcc64f28da18b751ebbed469f2ba7e6 -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 01d8ed759e5b4965a8351c8ef1842378de1d1399 -run '$(ONLY)'
-	cluster/e2e/interop/packages/earlier 091605f216335f79860c97ff52b769d8babe3320 -run '$(ONLY)'
-
 .PHONY: uploads
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
 	ONCELOG_UPLOADS=all $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/interop/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
 .PHONY: senders
-senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.8.0 tries that version
-	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
+senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.13.0 tries the last release
+	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
 # A test's own errors start with a file name, so only this false failure matches the whole line.
@@ -343,7 +331,7 @@ keys: ## one node with KEYS (20 million) keys in a Docker container with 1 GiB, 
 		go test -vet=off -tags long ./cluster/e2e/benchmarks -run '^$$' -bench '^BenchmarkManyKeys$$' -benchtime 1x -v -timeout 0
 
 .PHONY: copy
-copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, and under load; some with ONLY=Faults
+copy: ## copy a store of MIB (1000) to a new node: with faults, next to the last release, and under load; some with ONLY=Faults
 	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster/e2e/benchmarks -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
 
 .PHONY: compare

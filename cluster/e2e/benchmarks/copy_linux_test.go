@@ -62,7 +62,7 @@ func (s *subject) removeJoiner(b *testing.B) {
 	require.NoError(b, os.RemoveAll(joiner.Dir()))
 }
 
-// The time from a new node's start until it votes: next to 0.6.0, to a tenth of the store, and to cp and sync.
+// The time from a new node's start until it votes: next to the last release, to a tenth of the store, and to cp and sync.
 func BenchmarkCopyUntilTheVote(b *testing.B) {
 	mebibytes := benchSize(b, storeVariable, 1000)
 	now := nodetest.Program(b)
@@ -91,7 +91,7 @@ func BenchmarkCopyUntilTheVote(b *testing.B) {
 	}
 	for range copyRounds {
 		measure("now", large, now)
-		measure("earlier", large, releases.BeforeParquet.Build(b))
+		measure("earlier", large, releases.Last.Build(b))
 		measure("tenth", small, now)
 		to, began := filepath.Join(b.TempDir(), "copy"), time.Now()
 		script := `cp -r --reflink=never "$0/store" "$1" && sync -f "$1"`

@@ -3,7 +3,6 @@
 package scenarios
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -20,10 +19,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -115,58 +112,4 @@ func failWith(t *testing.T, n *cluster.Node, topic, reason string) {
 	post(http.MethodPut, "", fmt.Sprintf(`{"topics":[%q]}`, topic))
 	post(http.MethodPost, "/claim", `{"member":"worker"}`)
 	post(http.MethodPost, "/ack", fmt.Sprintf(`{"claim":1,"failed":[{"id":2,"reason":%q,"give_up":true}]}`, reason))
-}
-
-// During a rolling upgrade, neither feature may stop a node that doesn't know it. Once one of them
-// was used, the earlier version must refuse the directory, because it would ignore schemas and
-// erasures.
-func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
-	earlier, this, ctx := releases.BeforeFences.Build(t), nodetest.Program(t), t.Context()
-	c := rig.Start(t, earlier, cluster.Options{})
-	first := c.Nodes()[0].Client()
-	_, err := first.Publish(ctx, rig.Event("signup", "1"))
-	require.NoError(t, err)
-	features := map[string]func(context.Context) error{
-		"erase": func(ctx context.Context) error {
-			_, err := first.Erase(ctx, oncelog.Erasure{IDs: []uint64{1}})
-			return err
-		},
-		"set a schema": func(ctx context.Context) error {
-			_, err := first.SetSchema(ctx, oncelog.Schema{Topic: "signup", Document: []byte(`true`)})
-			return err
-		},
-	}
-	for i, n := range c.Nodes() {
-		require.NoError(t, n.Stop(ctx))
-		rig.Spec(n).Binary = this
-		require.NoError(t, c.Start(ctx))
-		for name, use := range features {
-			if i == len(c.Nodes())-1 {
-				break
-			}
-			var problem *wire.Problem
-			require.NoError(t, c.Await(ctx, "a response that isn't about an election", func(ctx context.Context) error {
-				if err := use(ctx); err != nil && !errors.Is(err, oncelog.ErrNotReady) || !errors.As(err, &problem) {
-					return fmt.Errorf("%s: %w", name, err)
-				}
-				return nil
-			}))
-			t.Logf("%d of 3 nodes upgraded: %s: %d %s: %s", i+1, name, problem.Status, problem.Code, problem.Detail)
-			require.Equal(t, http.StatusServiceUnavailable, problem.Status)
-			require.Contains(t, problem.Detail, "runs an earlier version")
-		}
-	}
-	awaitRecord(t, c, raftfsm.LatestKind)
-	requireSameVerdict(t, c, this, earlier)
-	for name, use := range features {
-		require.NoError(t, c.Await(ctx, name, use))
-	}
-	rig.AwaitPurged(t, c)
-	require.Len(t, c.Alive(), 3, "no node has stopped")
-	require.NoError(t, c.Check(ctx))
-
-	require.NoError(t, c.Stop(ctx))
-	out, err := exec.CommandContext(ctx, earlier, "verify", "--data-dir", c.Nodes()[0].Dir()).CombinedOutput()
-	require.Error(t, err)
-	require.Contains(t, string(out), "unknown format version 4")
 }

@@ -4,11 +4,9 @@ package scenarios
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,14 +22,12 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/place"
 )
 
 // The commands of docs/notices.md send one notice at 80% and one for a low balance to a webhook, although the leader dies
-// in between. A restore has the same notices. Version 0.8.0 can use that log as a client, but not as a node.
+// in between. A restore has the same notices.
 func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
 	t.Parallel()
 	this, backups, ctx := nodetest.Program(t), t.TempDir(), t.Context()
@@ -58,16 +54,11 @@ func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
 	require.NoError(t, c.Check(ctx))
 	require.Len(t, recordsOf(t, c.Nodes()[0]), 6)
 
-	restored := replaceWithItsBackup(t, c, backups)
-	t.Run("the version before thresholds", func(t *testing.T) {
-		earlier := releases.BeforeThresholds.Build(t)
-		useNoticesWith(t, restored, earlier)
-		requireRefusedUnchanged(t, restored, earlier)
-	})
+	requireSameEventsAfterRestore(t, c, backups)
 }
 
-// replaceWithItsBackup kills a cluster, and restores one node, which must have the same digest and events.
-func replaceWithItsBackup(t *testing.T, c *cluster.Cluster, backups string) *cluster.Cluster {
+// requireSameEventsAfterRestore kills a cluster, and restores one node, which must have the same digest and events.
+func requireSameEventsAfterRestore(t *testing.T, c *cluster.Cluster, backups string) {
 	t.Helper()
 	program, dir, events := nodetest.Program(t), t.TempDir(), recordsOf(t, c.Nodes()[0])
 	stats, err := c.Nodes()[0].Client().Stats(t.Context(), oncelog.Linearizable)
@@ -78,50 +69,6 @@ func replaceWithItsBackup(t *testing.T, c *cluster.Cluster, backups string) *clu
 	require.Equal(t, stats.Digest, got.Digest)
 	restored := rig.Start(t, program, cluster.Options{Nodes: 1, Dir: dir})
 	require.Equal(t, events, recordsOf(t, restored.Nodes()[0]))
-	return restored
-}
-
-// useNoticesWith causes and receives a third notice, with a program that doesn't know thresholds.
-func useNoticesWith(t *testing.T, c *cluster.Cluster, program string) {
-	t.Helper()
-	user := newNoticeUser(t, c, program)
-	user.run(user.fromGuide("meter create")) // must leave the thresholds alone
-	require.Regexp(t, `wallet +ready`, user.run("meter"))
-	require.Regexp(t, `acme +3 +19.5 +0.5`, user.run("meter show wallet"))
-	user.run(`publish --topic grant '{"customer": "acme", "usd": 5, "expires": "never"}'`)
-	user.run(`publish --topic usage --limit wallet=0 '{"customer": "acme", "usd": 5}'`)
-	require.Equal(t, 3, strings.Count(user.run("events --topic billing --output json"), `"notice":`))
-	stopWorker := user.startWorker()
-	defer stopWorker()
-	require.Contains(t, user.onlyDeliveryThrough(9), `"cause":8`)
-}
-
-// requireRefusedUnchanged requires that a program can't run a single node, and leaves its data as it is.
-func requireRefusedUnchanged(t *testing.T, c *cluster.Cluster, program string) {
-	t.Helper()
-	n := c.Nodes()[0]
-	require.NoError(t, c.Stop(t.Context()))
-	before := hashesOfFiles(t, n.Dir())
-	ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
-	defer cancel()
-	said, err := exec.CommandContext(ctx, program, "serve", "--name", n.Name(), "--data-dir", n.Dir(),
-		"--http-addr", n.Addresses().HTTP, "--raft-addr", n.Addresses().Raft, "--gossip-addr", n.Addresses().Gossip).CombinedOutput()
-	t.Logf("%s", said)
-	require.Error(t, err)
-	require.Contains(t, string(said), "version 13; this program knows 3 to 10")
-	require.Equal(t, before, hashesOfFiles(t, n.Dir()))
-}
-
-func hashesOfFiles(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	hashes := make(map[string]string)
-	require.NoError(t, rig.WalkFiles(dir, func(path string, _ fs.DirEntry) error {
-		data, err := os.ReadFile(path)
-		hashes[path] = fmt.Sprintf("%x", sha256.Sum256(data))
-		return err
-	}))
-	delete(hashes, filepath.Join(dir, datadir.IdentityFile)) // it counts each start
-	return hashes
 }
 
 // noticeUser follows docs/notices.md with one program.
@@ -187,4 +134,14 @@ func (u *noticeUser) onlyDeliveryThrough(position uint64) string {
 	body := <-u.deliveries
 	u.t.Log(body)
 	return body
+}
+
+// recordsOf returns all events of a node.
+func recordsOf(t *testing.T, n *cluster.Node) (records []oncelog.Record) {
+	t.Helper()
+	for r, err := range n.Client().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+		require.NoError(t, err)
+		records = append(records, r)
+	}
+	return records
 }

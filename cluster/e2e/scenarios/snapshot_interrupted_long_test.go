@@ -22,25 +22,10 @@ func TestANodeJoinsAlthoughItsCopyIsInterrupted(t *testing.T) {
 	rig.JoinWithFaults(t, rig.OwnProgram(t), 24, 500*time.Millisecond, 5)
 }
 
+// A node of each version joins a node of the other.
 func TestCopiesFromAndToTheLastRelease(t *testing.T) {
 	t.Parallel()
-	requireCopiesBothWays(t, releases.Last.Build(t), nodetest.Program(t))
-}
-
-func TestCopiesFromAndToTheReleaseBeforeChanges(t *testing.T) {
-	t.Parallel()
-	requireCopiesBothWays(t, releases.BeforeChanges.Build(t), nodetest.Program(t))
-}
-
-// If one of the nodes runs 0.6.0, the leader sends the files inside a snapshot.
-func TestCopiesFromAndToTheReleaseBeforeParquet(t *testing.T) {
-	t.Parallel()
-	requireCopiesBothWays(t, releases.BeforeParquet.Build(t), nodetest.Program(t))
-}
-
-// requireCopiesBothWays lets a node of each program join a node of the other.
-func requireCopiesBothWays(t *testing.T, earlier, now string) {
-	t.Helper()
+	earlier, now := releases.Last.Build(t), nodetest.Program(t)
 	for from, to := range map[string]string{earlier: now, now: earlier} {
 		c, leader, joiner := rig.StartWithJoiner(t, from, 2)
 		// The purge drops the first entries of the Raft log.

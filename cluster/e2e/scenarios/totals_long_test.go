@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -19,9 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 )
@@ -133,41 +129,4 @@ func totalsOfPostgreSQL(t *testing.T, database string, events []oncelog.Event) [
 	lines, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	require.NoError(t, err)
 	return lines
-}
-
-// During a rolling upgrade, a node of the earlier version never returns unfiltered events, and the
-// client finds a node that can respond.
-func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
-	t.Parallel()
-	c := rig.New(t, releases.BeforeFences.Build(t), cluster.Options{})
-	rig.Spec(c.Node("n3")).Binary = nodetest.Program(t)
-	require.NoError(t, c.Start(t.Context()))
-	all, err := c.Client()
-	require.NoError(t, err)
-	defer all.Close()
-	for n := range 3 {
-		_, err := all.Publish(t.Context(), oncelog.Event{Topic: "a", EventID: fmt.Sprint(n), Source: "test", Timestamp: time.Unix(1, 0), Payload: fmt.Appendf(nil, `{"n":%d}`, n+1)})
-		require.NoError(t, err)
-	}
-
-	earlier := c.Node("n1").Client()
-	a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of("n")}}
-	_, err = earlier.Aggregate(t.Context(), a, oncelog.Linearizable)
-	require.ErrorIs(t, err, errors.ErrUnsupported)
-	for range c.Nodes() {
-		totals, err := all.Aggregate(t.Context(), a, oncelog.Linearizable)
-		require.NoError(t, err)
-		require.Equal(t, "6", totals.Rows[0].Values[0].Text)
-	}
-	for _, q := range []oncelog.Query{{Where: []string{"n=2"}, Before: 4}, {Search: []string{"2"}, Before: 4}} {
-		_, err := positionsOf(earlier.Events(t.Context(), q, oncelog.Linearizable))
-		require.ErrorIs(t, err, errors.ErrUnsupported)
-		_, err = positionsOf(earlier.Follow(t.Context(), q))
-		require.ErrorIs(t, err, errors.ErrUnsupported)
-		for _, events := range []iter.Seq2[oncelog.Record, error]{all.Events(t.Context(), q, oncelog.Linearizable), all.Follow(t.Context(), q)} {
-			positions, err := positionsOf(events)
-			require.NoError(t, err)
-			require.Equal(t, []uint64{2}, positions)
-		}
-	}
 }

@@ -24,22 +24,11 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
-// Version 0.6.0 is a case of its own, because it ignores some of the notes in a place.
+// Both versions restore what the last release has written, what both have written during a rolling upgrade, and what
+// this version adds after a restore.
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{
-		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
-		releases.BeforeRefunds, releases.BeforeViews, releases.Last,
-	} {
-		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
-	}
-}
-
-// requireSharedPlace has both versions restore what the release has written, what both have written during a rolling
-// upgrade, and what this version adds after a restore.
-func requireSharedPlace(t *testing.T, released string) {
-	t.Helper()
-	this, dir := nodetest.Program(t), t.TempDir()
+	this, released, dir := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
 	requireBothRestore := func(c *cluster.Cluster, id string) {
 		log := c.Nodes()[0].Client()
 		publishAndCopy(t, c, id)
@@ -66,19 +55,9 @@ func requireSharedPlace(t *testing.T, released string) {
 }
 
 // The release runs the restored logs, and must understand how this version calls them off.
-func TestEarlierReleasesSeeThatARestoreWasCalledOff(t *testing.T) {
+func TestTheLastReleaseSeesThatARestoreWasCalledOff(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{
-		releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges, releases.BeforeRefunds,
-		releases.BeforeViews, releases.Last,
-	} {
-		t.Run(earlier.Version, func(t *testing.T) { requireCallOffIsSeen(t, earlier.Build(t)) })
-	}
-}
-
-func requireCallOffIsSeen(t *testing.T, released string) {
-	t.Helper()
-	this, dir, ctx := nodetest.Program(t), t.TempDir(), t.Context()
+	this, released, dir, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, this, t.TempDir(), dir, 1)
 	old := c.Nodes()[0]
 	publishAndCopy(t, c, "kept")
@@ -170,4 +149,16 @@ func awaitBackup(t *testing.T, c *cluster.Cluster, what string, isMet func(*once
 		}
 		return err
 	}))
+}
+
+// requireSameRestore stops a cluster, and checks that two programs restore the same state from its backups.
+func requireSameRestore(t *testing.T, c *cluster.Cluster, place, this, earlier string) {
+	t.Helper()
+	publishAndCopy(t, c, "last")
+	for _, n := range c.Nodes() {
+		require.NoError(t, n.Kill())
+	}
+	restored := restoreWith(t, this, place, t.TempDir())
+	require.NotEmpty(t, restored.Digest)
+	require.Equal(t, restored.Digest, restoreWith(t, earlier, place, t.TempDir()).Digest)
 }

@@ -24,18 +24,11 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// Workers of this version and of an earlier release form one team, with nodes of that release, of both versions, and
+// Workers of this version and of the last release form one team, with nodes of that release, of both versions, and
 // of this one. Each time, a worker of this version is stuck in a job while the others continue.
 func TestWorkersOfTwoVersionsFormOneTeam(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeViews, releases.Last} {
-		t.Run(earlier.Version, func(t *testing.T) { requireOneTeam(t, earlier) })
-	}
-}
-
-func requireOneTeam(t *testing.T, release releases.Release) {
-	t.Helper()
-	this, earlier := nodetest.Program(t), release.Build(t)
+	this, earlier := nodetest.Program(t), releases.Last.Build(t)
 	c := rig.Start(t, earlier, cluster.Options{})
 	transport := new(http.Transport)
 	t.Cleanup(transport.CloseIdleConnections)
@@ -46,22 +39,15 @@ func requireOneTeam(t *testing.T, release releases.Release) {
 			restartWith(t, c, this, n)
 		}
 		workInMixedTeam(t, q, earlier)
-		requireViewOfJobs(t, q, upgraded != nil || release != releases.BeforeViews)
+		requireViewOfJobs(t, q)
 	}
 }
 
-// A worker gives lanes back, and the cluster then goes back to an earlier release, one node at a time. That release also
+// A worker gives lanes back, and the cluster then goes back to the last release, one node at a time. That release also
 // replays these entries in a restore.
 func TestGoingBackAfterSlowJobsAndViews(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeViews, releases.Last} {
-		t.Run(earlier.Version, func(t *testing.T) { requireWayBackAfterSlowJobs(t, earlier.Build(t)) })
-	}
-}
-
-func requireWayBackAfterSlowJobs(t *testing.T, earlier string) {
-	t.Helper()
-	this, place := nodetest.Program(t), t.TempDir()
+	this, earlier, place := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
 	c := startBackedUp(t, this, t.TempDir(), place, 3)
 	transport := new(http.Transport)
 	t.Cleanup(transport.CloseIdleConnections)
@@ -69,7 +55,7 @@ func requireWayBackAfterSlowJobs(t *testing.T, earlier string) {
 	q.mayLoseClaims = true
 	workInMixedTeam(t, q, earlier)
 	for _, n := range c.Nodes() {
-		requireViewOfJobs(t, q, true)
+		requireViewOfJobs(t, q)
 		restartWith(t, c, earlier, n)
 		require.NoError(t, c.Check(t.Context()), "the digests after %s has gone back", n)
 	}
@@ -78,19 +64,15 @@ func requireWayBackAfterSlowJobs(t *testing.T, earlier string) {
 	requireSameRestore(t, c, place, this, earlier)
 }
 
-// requireViewOfJobs requires that a view works as soon as one node can serve it, and names the upgrade before that.
-func requireViewOfJobs(t *testing.T, q *jobQueue, isServed bool) {
+// requireViewOfJobs requires that a view has every job.
+func requireViewOfJobs(t *testing.T, q *jobQueue) {
 	t.Helper()
 	log, err := q.cluster.Client()
 	require.NoError(t, err)
 	defer log.Close()
 	view := client.NewView(log, oncelog.Query{}, func(count *int, _ oncelog.Record) { *count++ })
 	err = view.Read(t.Context(), func(count *int) { require.Equal(t, q.published, *count) })
-	if isServed {
-		require.NoError(t, err)
-		return
-	}
-	require.ErrorContains(t, err, "can't serve views")
+	require.NoError(t, err)
 }
 
 func workInMixedTeam(t *testing.T, q *jobQueue, earlier string) {

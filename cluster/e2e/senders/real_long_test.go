@@ -30,7 +30,7 @@ var realProxies = map[route]proxies.Proxy{
 }
 
 // By default, this only posts one file through each proxy. ONCELOG_SENDERS=all runs the whole table, and
-// ONCELOG_SENDERS=0.6.0, or a later version, shows which needs that release has met.
+// the last release's version instead of all shows which needs that release meets.
 func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 	selection := os.Getenv("ONCELOG_SENDERS")
 	program := programFor(t, selection)
@@ -119,13 +119,8 @@ func awaitStored(ctx context.Context, n *cluster.Node, topic string, events int)
 
 func programFor(t *testing.T, selection string) string {
 	t.Helper()
-	for _, release := range []releases.Release{
-		releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.BeforeChanges,
-		releases.BeforeRefunds, releases.BeforeViews, releases.Last,
-	} {
-		if release.Version == selection {
-			return release.Build(t)
-		}
+	if selection == releases.Last.Version {
+		return releases.Last.Build(t)
 	}
 	require.Contains(t, []string{"", "all"}, selection)
 	return nodetest.Program(t)

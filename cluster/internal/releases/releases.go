@@ -1,4 +1,4 @@
-// Package releases builds earlier versions of oncelog from the repository's history, for tests of upgrades
+// Package releases builds the last release of oncelog from the repository's history, for tests of upgrades
 // and for benchmarks.
 package releases
 
@@ -17,42 +17,14 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
-// Release is an earlier version, and the commit that it was built from.
+// Release is a version, and the commit that it was built from.
 type Release struct{ Version, Commit string }
 
-// The earlier versions, oldest first. A version with a + was never released: it's a commit between two releases.
-var (
-	First = Release{"0.1.0", "cd632350769e6f199b3516f70577b0d8a12beba4"}
-	// BeforeRetries always limits the attempts of consumers.
-	BeforeRetries = Release{"0.1.0+20261223094540.94aa15cacc82", "94aa15cacc82c4700d22f795191260a8d9a4af85"}
-	// BeforeFences stores neither fences nor the kinds of commands that members know, and can't
-	// filter or aggregate.
-	BeforeFences = Release{"0.1.0+20261224093139.1b91a2a20b83", "1b91a2a20b8327297f328bb0481a2b099bd58ffa"}
-	// BeforeMeters has erasures and schemas, but no meters.
-	BeforeMeters = Release{"0.2.0", "bb27d21f252649ef3a992a2d2359546a12bdaa87"}
-	// BeforeHolds has meters and limits, but no holds.
-	BeforeHolds = Release{"0.3.0", "877e52610ade9752a674b7d97db6a75fd16a4616"}
-	// BeforeBalances has holds, but no balances.
-	BeforeBalances = Release{"0.4.0", "8f90b44c9c0f98a8cf722da03168a903aae95804"}
-	// BeforeStatements has balances, but no statements, and keeps no entries for a node that is away.
-	BeforeStatements = Release{"0.5.0", "8b6f36c32948ffd912056aaadfe8efbd70567cea"}
-	// BeforeParquet has statements, but can't export Parquet, and copies a store only inside a snapshot.
-	BeforeParquet = Release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
-	// BeforeJournal exports Parquet, but has no journal, no columns, and only one function in each meter.
-	BeforeJournal = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
-	// BeforeThresholds has a journal and columns, but no thresholds, no keys that expire, and no right to define.
-	BeforeThresholds = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
-	// BeforeChanges has thresholds and keys that expire, but can't change a meter, and has no audit.
-	BeforeChanges = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
-	// BeforeRefunds can change a meter, but has no refunds, and ignores that a request is urgent.
-	BeforeRefunds = Release{"0.10.0", "b57fce598dcc64f28da18b751ebbed469f2ba7e6"}
-	// BeforeViews has refunds, but no views. Its workers have one claim at a time, and can't give lanes back.
-	BeforeViews = Release{"0.11.0", "01d8ed759e5b4965a8351c8ef1842378de1d1399"}
-	// Last is the only release that users may run next to this version.
-	Last = Release{"0.13.0", "53cdea896d54ccfe96c95952735b44dbbde94a7b"}
-)
+// Last is the only release that users may run next to this version. Fixtures in the testdata folders stand for the
+// data of earlier releases.
+var Last = Release{"0.13.0", "53cdea896d54ccfe96c95952735b44dbbde94a7b"}
 
-// Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.
+// Nightly skips a test that packages this version, unless "make test-releases" runs it.
 func Nightly(t *testing.T) {
 	t.Helper()
 	if os.Getenv("ONCELOG_RELEASES") != "all" {
@@ -64,13 +36,10 @@ func Nightly(t *testing.T) {
 var building sync.Mutex
 
 // Build returns the path of the release's program. A release never changes, so the program stays in
-// bin/releases for later runs. A test that needs a release before [Last] is [Nightly].
+// bin/releases for later runs.
 func (r Release) Build(t testing.TB) string {
 	t.Helper()
 	nodetest.SkipShort(t)
-	if test, ok := t.(*testing.T); ok && r != Last {
-		Nightly(test)
-	}
 	building.Lock()
 	defer building.Unlock()
 	program := filepath.Join(nodetest.Root(t), "bin", "releases", r.Commit)
@@ -98,7 +67,7 @@ func (r Release) CheckOut(t testing.TB) string {
 		if shallow, err := git(t, "rev-parse", "--is-shallow-repository"); err == nil && shallow == "false" {
 			require.NoError(t, missing)
 		}
-		t.Skipf(`needs an earlier version from a complete git clone ("git fetch --unshallow"): %v`, missing)
+		t.Skipf(`needs the last release from a complete git clone ("git fetch --unshallow"): %v`, missing)
 	}
 	source := t.TempDir()
 	out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", source).CombinedOutput()

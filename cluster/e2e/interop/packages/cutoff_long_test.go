@@ -8,11 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -21,26 +17,9 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
-
-func nodeOfEarlierRelease(t *testing.T) nodes {
-	t.Helper()
-	n, err := startNodes(t.Context(), releases.BeforeJournal.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		n.log.Close()
-		require.NoError(t, n.Close())
-	})
-	return n
-}
-
-func TestAnEarlierNodesResponseThatEndsEarlyDoesNotFoolTheGoClient(t *testing.T) {
-	t.Parallel()
-	requireGoClientIsNotFooled(t, nodeOfEarlierRelease(t), 1)
-}
 
 // breakAfterAnEvent sends the beginning of a long list of events, calls die, and closes the connection, as a node
 // does that dies between two chunks. It passes other responses on.
@@ -129,33 +108,6 @@ func TestANodeThatDiesBehindCaddyFoolsNobody(t *testing.T) {
 
 	command("erase", "--topic", "usage", "--where", "tokens>=0", "--yes")
 	require.Empty(t, b.events(t, "usage"))
-}
-
-func TestTheManualFindsTheGapsOfAnEarlierExport(t *testing.T) {
-	t.Parallel()
-	b, dir := startBehindCaddy(t), t.TempDir()
-	export := func(program string) {
-		run(t, dir, environment(), program, "export", "--topic", "usage", "--dir", "lake/usage", "--targets", b.url)
-	}
-	_, section, _ := strings.Cut(document(t, "CHANGELOG.md"), "### Check an export for gaps")
-	recipe := regexp.MustCompile("(?s)```sh\n(.*?)```").FindStringSubmatch(section)[1]
-	recipe = strings.ReplaceAll(recipe, "20001", strconv.Itoa(listedEvents+1))
-	_, err := exec.LookPath("jq")
-	skipUnless(t, err)
-	bin := t.TempDir()
-	require.NoError(t, os.Symlink(nodetest.Program(t), filepath.Join(bin, "oncelog")))
-	missing := func() []string {
-		env := environment(b.targets(), "PATH="+bin+":"+os.Getenv("PATH"))
-		return strings.Fields(run(t, dir, env, "sh", "-ec", recipe))
-	}
-
-	b.killDuring(t, func() { export(releases.BeforeJournal.Build(t)) })
-	require.Len(t, missing(), listedEvents-100)
-	require.Contains(t, missing(), "101")
-
-	require.NoError(t, os.RemoveAll(filepath.Join(dir, "lake")))
-	b.killDuring(t, func() { export(nodetest.Program(t)) })
-	require.Empty(t, missing())
 }
 
 func TestAResponseThatEndsEarlyIsRequestedAgain(t *testing.T) {

@@ -147,17 +147,9 @@ func requireRedelivery(s *scene) {
 	w.call("end").ok()
 }
 
-// A node of 0.11.0 rejects the request to give lanes back, and doesn't mark redeliveries.
-func TestWorkersRunAgainstEarlierReleases(t *testing.T) {
+func TestWorkersRunAgainstTheLastRelease(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeViews, releases.Last} {
-		t.Run(earlier.Version, func(t *testing.T) { runWorkersAgainst(t, earlier.Build(t)) })
-	}
-}
-
-func runWorkersAgainst(t *testing.T, program string) {
-	t.Helper()
-	n, err := startNodes(t.Context(), program, cluster.Options{Nodes: 1, Dir: t.TempDir()})
+	n, err := startNodes(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, n.Cluster)
 	t.Cleanup(n.log.Close)

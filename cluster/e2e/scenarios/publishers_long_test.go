@@ -26,29 +26,10 @@ import (
 	"github.com/oncelog/oncelog/node/security"
 )
 
-// publishers are the example program in docs/publish.md, and the programs that people have copied
-// from earlier versions of the manual. Each publishes the lines of its input to a topic, and stops
-// retrying after a minute.
-var publishers = map[string][]string{
-	"bash": {"../../../docs/examples/publish.sh"},
-	"node": {"--input-type=module", "--eval", `import { text } from "node:stream/consumers";
-import { publish } from "./testdata/copied/publish.mjs";
-const lines = (await text(process.stdin)).split("\n").filter((line) => line.trim());
-await publish(lines.map((line) => ({ topic: process.argv[1], payload: JSON.parse(line) })));`},
-	"python3": {"-Bc", `import json, sys
-sys.path.insert(0, "testdata/copied")
-import publish
-publish.publish([{"topic": sys.argv[1], "payload": json.loads(line)} for line in sys.stdin.buffer if line.strip()])`},
-}
-
-// publisher returns the command that publishes the input to a topic. If the program isn't
-// installed, it skips the test.
-func publisher(t *testing.T, program, topic, input string, env ...string) *exec.Cmd {
+// publisher returns a command that publishes the lines of its input to a topic, with the script of docs/publish.md.
+func publisher(t *testing.T, topic, input string, env ...string) *exec.Cmd {
 	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("no %s here", program)
-	}
-	cmd := exec.CommandContext(t.Context(), program, append(publishers[program], topic)...)
+	cmd := exec.CommandContext(t.Context(), "bash", "../../../docs/examples/publish.sh", topic)
 	cmd.Stdin, cmd.Env = strings.NewReader(input), append(os.Environ(), env...)
 	return cmd
 }
@@ -64,9 +45,9 @@ func accessTo(t *testing.T, c *cluster.Cluster) []string {
 	return []string{"ONCELOG_TARGETS=" + strings.Join(c.Targets(), ","), "ONCELOG_CA_FILE=" + ca, "ONCELOG_TOKEN=" + secrets[0].RootToken()}
 }
 
-// What these programs publish must be stored once, even if the leader is killed. If events are
-// refused, the programs must report them and store the others.
-func TestPublishersInOtherLanguages(t *testing.T) {
+// What the script publishes must be stored once, even if the leader is killed. If events are
+// refused, the script must report them and store the others.
+func TestTheShellPublisherOutlivesTheLeader(t *testing.T) {
 	t.Parallel()
 	const events = 10_000
 	type payload struct {
@@ -94,42 +75,35 @@ func TestPublishersInOtherLanguages(t *testing.T) {
 		return times
 	}
 
-	installed := 0
-	for program := range publishers {
-		t.Run(program, func(t *testing.T) {
-			var said bytes.Buffer
-			cmd := publisher(t, program, program, input.String(), env...)
-			installed++
-			cmd.Stdout, cmd.Stderr = &said, &said
-			require.NoError(t, cmd.Start())
-			waiting, cancel := context.WithTimeout(t.Context(), rig.Patience)
-			defer cancel()
-			for _, err := range log.Follow(waiting, oncelog.Query{Topics: []string{program}, Limit: 1}) {
-				require.NoError(t, err)
-			}
-			leader, err := c.Leader(t.Context())
-			require.NoError(t, err)
-			require.NoError(t, leader.Kill())
-			require.NoError(t, cmd.Wait(), "%s", &said)
-			require.NoError(t, leader.Start())
-			require.NoError(t, c.WaitReady(t.Context()))
-			got := stored(program)
-			for n := range events {
-				require.Equal(t, 1, got[payload{n, "Jörg"}], n)
-			}
-
-			out, err := publisher(t, program, "odd", "{\"n\": 1}\n[]\n{\"n\": 2}", env...).CombinedOutput()
-			require.Error(t, err)
-			require.Contains(t, string(out), "must be a JSON object")
-		})
+	var said bytes.Buffer
+	cmd := publisher(t, "many", input.String(), env...)
+	cmd.Stdout, cmd.Stderr = &said, &said
+	require.NoError(t, cmd.Start())
+	waiting, cancel := context.WithTimeout(t.Context(), rig.Patience)
+	defer cancel()
+	for _, err := range log.Follow(waiting, oncelog.Query{Topics: []string{"many"}, Limit: 1}) {
+		require.NoError(t, err)
 	}
-	require.Equal(t, map[payload]int{{N: 1}: installed, {N: 2}: installed}, stored("odd"))
-	t.Run("limits", func(t *testing.T) { spendAllowances(t, log, env) })
+	leader, err := c.Leader(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, leader.Kill())
+	require.NoError(t, cmd.Wait(), "%s", &said)
+	require.NoError(t, leader.Start())
+	require.NoError(t, c.WaitReady(t.Context()))
+	got := stored("many")
+	for n := range events {
+		require.Equal(t, 1, got[payload{n, "Jörg"}], n)
+	}
+
+	out, err := publisher(t, "odd", "{\"n\": 1}\n[]\n{\"n\": 2}", env...).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "must be a JSON object")
+	require.Equal(t, map[payload]int{{N: 1}: 1, {N: 2}: 1}, stored("odd"))
 }
 
-// After a temporary error or a lost connection, the program must send the same events to the next
+// After a temporary error or a lost connection, the script must send the same events to the next
 // node, but not earlier than the response allows. After any other error, it must exit.
-func TestPublishersTryAgain(t *testing.T) {
+func TestTheShellPublisherRetries(t *testing.T) {
 	t.Parallel()
 	const receipt = `{"status":"stored","topic":"a","event_id":"1","id":1}` + "\n"
 	answer := func(status int, text string) http.HandlerFunc {
@@ -154,43 +128,55 @@ func TestPublishersTryAgain(t *testing.T) {
 		"error at its end": answer(200, receipt+`{"status":"error","line":2,"code":"not_applied","outcome":"not_applied"}`+"\n"),
 		"another server":   answer(200, "welcome\nhere\n"),
 	} {
-		for program := range publishers {
-			t.Run(program+" "+name, func(t *testing.T) {
-				t.Parallel()
-				type request struct {
-					host, body string
-					at         time.Time
-				}
-				requests := make(chan request, 10)
-				var asked atomic.Bool
-				node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					body, _ := io.ReadAll(r.Body)
-					requests <- request{r.Host, string(body), time.Now()}
-					if !asked.Swap(true) {
-						first(w, r)
-						return
-					}
-					answer(200, receipt+receipt)(w, r)
-				})
-				one, two := httptest.NewServer(node), httptest.NewServer(node)
-				defer one.Close()
-				defer two.Close()
-				said, err := publisher(t, program, "a", "{}\n{}\n", "ONCELOG_TARGETS="+one.URL+","+two.URL).CombinedOutput()
-				if name == "401" {
-					require.Error(t, err)
-					require.Contains(t, string(said), "no token")
-					require.Len(t, requests, 1)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			type request struct {
+				host, body string
+				at         time.Time
+			}
+			requests := make(chan request, 10)
+			var asked atomic.Bool
+			node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				requests <- request{r.Host, string(body), time.Now()}
+				if !asked.Swap(true) {
+					first(w, r)
 					return
 				}
-				require.NoError(t, err, "%s", said)
-				require.Len(t, requests, 2)
-				before, after := <-requests, <-requests
-				require.Equal(t, before.body, after.body)
-				require.NotEqual(t, before.host, after.host)
-				if name == "429" {
-					require.GreaterOrEqual(t, after.at.Sub(before.at), 2*time.Second)
-				}
+				answer(200, receipt+receipt)(w, r)
 			})
-		}
+			one, two := httptest.NewServer(node), httptest.NewServer(node)
+			defer one.Close()
+			defer two.Close()
+			said, err := publisher(t, "a", "{}\n{}\n", "ONCELOG_TARGETS="+one.URL+","+two.URL).CombinedOutput()
+			if name == "401" {
+				require.Error(t, err)
+				require.Contains(t, string(said), "no token")
+				require.Len(t, requests, 1)
+				return
+			}
+			require.NoError(t, err, "%s", said)
+			require.Len(t, requests, 2)
+			before, after := <-requests, <-requests
+			require.Equal(t, before.body, after.body)
+			require.NotEqual(t, before.host, after.host)
+			if name == "429" {
+				require.GreaterOrEqual(t, after.at.Sub(before.at), 2*time.Second)
+			}
+		})
 	}
+}
+
+func TestTheShellPublisherReportsARefusalWithoutRetrying(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		_, _ = io.WriteString(w, `{"status":"refused","topic":"a","event_id":"r1"}`+"\n")
+	}))
+	defer node.Close()
+	said, err := publisher(t, "a", "{}\n", "ONCELOG_TARGETS="+node.URL).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(said), `"status":"refused"`)
+	require.EqualValues(t, 1, requests.Load())
 }

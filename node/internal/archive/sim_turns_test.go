@@ -17,8 +17,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// This file moves a node between hosts, with real copiers. It also runs in earlier releases (see testdata/record), and
-// sim_releases_test.go judges the outcomes.
+// This file moves a node between hosts, with real copiers. sim_promises_test.go judges the outcomes.
 
 // turnMoves has the moves by their letters. A history is a word of them.
 var turnMoves = map[rune]func(*turns){
@@ -123,14 +122,8 @@ type turn struct {
 type past struct {
 	// undone has the facts that restores have left out.
 	undone string
-	// wasUnfenced and hasOutlived are set once a host has started despite a fence, or after its folder had expired.
-	wasUnfenced, hasOutlived bool
-	// wasAccident is set once a host has started next to the running one, or without a look at the place.
-	wasAccident bool
-	// wasCloned is set once a snapshot has started, although its original hadn't stopped normally.
-	wasCloned bool
-	// isUndoOpen is set from an undo until the next event. isContested is set if another host has started in that time.
-	isUndoOpen, isContested bool
+	// wasUnfenced is set once a host has started despite a fence.
+	wasUnfenced bool
 }
 
 // host is a machine with a data directory.
@@ -159,8 +152,6 @@ type turns struct {
 	place             *memoryPlace
 	hosts             []*host
 	running, previous *host
-	// inUse is the host that was running before the move.
-	inUse *host
 	// chosen has the hosts for [turn.right].
 	chosen []*host
 	letter byte
@@ -180,7 +171,6 @@ func takeTurns(t *testing.T, moves string) (all []turn) {
 		pass(2 * turnRound)
 		for _, move := range moves {
 			s.letter++
-			s.inUse = s.running
 			s.turn = turn{before: s.running.facts, past: s.turn.past}
 			turnMoves[move](s)
 			pass(2 * turnRound) // less than a survey's interval
@@ -234,7 +224,6 @@ func (s *turns) observe() turn {
 func (s *turns) store(h *host) {
 	h.append(1)
 	h.add(s.letter)
-	s.turn.isUndoOpen, s.turn.isContested = false, false
 	s.chosen = []*host{h}
 }
 
@@ -265,16 +254,6 @@ func (s *turns) start(h *host) {
 		s.previous = s.running
 	}
 	s.running, s.chosen = h, []*host{h}
-	s.open(h)
-}
-
-func (s *turns) open(h *host) {
-	if h.copier != nil && len(s.place.names(h.copier.Report().Folder+"/")) == 0 {
-		s.turn.hasOutlived = true
-	}
-	if h.copier != nil && h != s.inUse && s.turn.isUndoOpen {
-		s.turn.isContested = true
-	}
 	h.open()
 }
 
@@ -294,7 +273,6 @@ func (s *turns) restore(leftOut int) *host {
 	h.term, h.zero, h.facts = from.term, from.zero, from.through(index)
 	h.indexes = slices.Clone(from.indexes[:len(h.facts)])
 	s.turn.undone += from.through(d.end().index)[len(h.facts):]
-	s.turn.isUndoOpen = s.turn.isUndoOpen || index < d.end().index
 	h.refound(s.t, s.place, d.name())
 	return h
 }
@@ -328,7 +306,6 @@ func (s *turns) outdatedSnapshot() *host {
 	if h.yieldsTo(s.t) != uuid.Nil {
 		return nil
 	}
-	s.turn.wasCloned = true
 	return h
 }
 
@@ -363,7 +340,6 @@ func (s *turns) undoWithLateEvent() {
 	}
 	s.store(s.running)
 	h.born++ // the event doesn't count as stored after the restore
-	s.turn.isUndoOpen = true
 	s.returnTo(h)
 }
 
@@ -419,7 +395,7 @@ func (s *turns) returnBlindly() {
 	chosen, mustYield := s.chosen, s.previous.yieldsTo(s.t) != uuid.Nil
 	s.start(s.previous)
 	if mustYield {
-		s.chosen, s.turn.wasAccident = append(s.chosen, chosen...), true
+		s.chosen = append(s.chosen, chosen...)
 	}
 }
 
@@ -429,10 +405,9 @@ func (s *turns) bootPrevious() {
 	if h == s.running || h.yieldsTo(s.t) != uuid.Nil {
 		return
 	}
-	s.open(h)
+	h.open()
 	pass(turnRound)
 	h.stop()
-	s.turn.wasAccident = true
 	// Its log is only as good as the running one if it lacks nothing, and brings back no mistake.
 	if missing(s.running.facts, h.facts) == "" && !strings.ContainsAny(missing(h.facts, s.running.facts), s.turn.undone) {
 		s.chosen = append(s.chosen, h)

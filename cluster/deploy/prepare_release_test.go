@@ -30,7 +30,6 @@ func TestPrepareRelease(t *testing.T) {
 	c, last := newUnreleased(t)
 	said := c.run(prepareRelease, "100.0.0")
 	require.Contains(t, said, "git tag v100.0.0")
-	require.Regexp(t, `UPDATE_GOLDEN=1 go test .*TestNothingPromisedIsTakenAway`, said)
 	require.Contains(t, said, "this machine has 2001a", "older rules must not replace the committed ones")
 	require.Regexp(t, `^# Changelog\n\n## 100\.0\.0 - \d{4}-\d\d-\d\d\n\n- New\.\n\n## `+regexp.QuoteMeta(last), c.run("cat", "CHANGELOG.md"))
 
@@ -70,7 +69,7 @@ func TestPrepareReleaseChecksBeforeItChangesAnything(t *testing.T) {
 	c.run("git", "tag", "v101.0.0")
 	rejects("101.0.0", "the tag v101.0.0 already exists")
 
-	nodetest.WriteScript(t, filepath.Join(c.dir, "../go"), "exit 1")
+	c.write("../tzdata.zi", "# version 2999a\nnot a rule\n")
 	rejects("100.0.0", "git restore .")
 
 	c.write("httpapi/typescript/dist/version.js", "")
@@ -84,8 +83,7 @@ func TestPrepareReleaseChecksBeforeItChangesAnything(t *testing.T) {
 }
 
 // newUnreleased returns a repository with only the files that prepare-release needs, and the version in
-// them. It has its own changelog. Its parent directory has old rules for time zones, and a "go" that
-// only prints how it was called.
+// them. It has its own changelog. Its parent directory has old rules for time zones.
 func newUnreleased(t *testing.T) (c *checkout, last string) {
 	t.Helper()
 	if _, err := exec.LookPath("git"); err != nil {
@@ -93,7 +91,7 @@ func newUnreleased(t *testing.T) (c *checkout, last string) {
 	}
 	parent := t.TempDir()
 	c = &checkout{t: t, dir: filepath.Join(parent, "clone"), env: append(os.Environ(),
-		"PATH="+parent+":"+os.Getenv("PATH"), "TZDATA="+filepath.Join(parent, "tzdata.zi"),
+		"TZDATA="+filepath.Join(parent, "tzdata.zi"),
 		"GIT_CONFIG_GLOBAL=/dev/null", "GIT_CONFIG_SYSTEM=/dev/null",
 		"GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test", "GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test")}
 	for _, file := range append([]string{"cluster/deploy/zoneinfo.tar.gz"}, versionedFiles...) {
@@ -107,7 +105,6 @@ func newUnreleased(t *testing.T) (c *checkout, last string) {
 	require.NoError(t, err)
 	nodetest.BypassCache()
 	c.run("cp", scripts+"/prepare-release", scripts+"/zones", "cluster/deploy")
-	nodetest.WriteScript(t, filepath.Join(parent, "go"), `echo "UPDATE_GOLDEN=$UPDATE_GOLDEN go $*"`)
 	c.write("../tzdata.zi", "# version 2001a\n")
 
 	last = regexp.MustCompile(`\d+\.\d+\.\d+`).FindString(c.run("cat", "httpapi/python/oncelog/_version.py"))

@@ -120,7 +120,7 @@ func TestTheImplementationPointsToTheAPI(t *testing.T) {
 	t.Parallel()
 	forPrograms := []string{
 		".", "node", "node/place", "node/place/s3", "cluster", "cluster/clustertest", "cluster/faultnet", "loadgen",
-		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox", "httpapi/query",
+		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox",
 	}
 	require.NoError(t, filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() || slices.Contains(forPrograms, dir) {

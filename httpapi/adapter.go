@@ -92,8 +92,7 @@ func (a *adapter) PublishWebhook(ctx context.Context, events []oncelog.Event) ([
 	if log, ok := a.cfg.Log.(WebhookPublisher); ok {
 		return log.PublishWebhook(ctx, events)
 	}
-	// The mark lets the log still recognize webhooks with IsWebhook.
-	return a.cfg.Log.Publish(context.WithValue(ctx, webhookKey{}, true), events)
+	return a.cfg.Log.Publish(ctx, events)
 }
 
 func (a *adapter) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {

@@ -66,7 +66,7 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 			s.noteFailure(r, results[i].Err)
 		}
 	}
-	body := wire.AppendHoldResultsWithFields(make([]byte, 0, 256*len(results)), results, s.neededFields())
+	body := wire.AppendHoldResults(make([]byte, 0, 256*len(results)), results, s.neededFields())
 	s.write(w, http.StatusOK, jsonType, body)
 	return nil
 }

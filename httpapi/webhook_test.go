@@ -182,32 +182,3 @@ func TestInboxesAreChecked(t *testing.T) {
 	})
 	require.ErrorContains(t, err, `inbox "github": scheme "gitlab": must be`)
 }
-
-// askingLog records what IsWebhook says about each call of Publish.
-type askingLog struct {
-	*fakeLog
-	calls []bool
-}
-
-func (l *askingLog) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	l.calls = append(l.calls, httpapi.IsWebhook(ctx))
-	return l.fakeLog.Publish(ctx, events)
-}
-
-// webhookLog takes webhooks without calling askingLog.Publish.
-type webhookLog struct{ askingLog }
-
-func (l *webhookLog) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	return l.fakeLog.Publish(ctx, events)
-}
-
-func TestALogCanTellWebhooksFromOtherEvents(t *testing.T) {
-	t.Parallel()
-	told := &webhookLog{askingLog{fakeLog: new(fakeLog)}}
-	require.Equal(t, http.StatusOK, deliver(t, told, "/inbox/github", strings.NewReader("{}"), "{}").Code)
-	require.Empty(t, told.calls)
-
-	asking := &askingLog{fakeLog: new(fakeLog)}
-	require.Equal(t, http.StatusOK, deliver(t, asking, "/inbox/github", strings.NewReader("{}"), "{}").Code)
-	require.Equal(t, []bool{true}, asking.calls)
-}

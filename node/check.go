@@ -102,11 +102,9 @@ type Verified struct {
 // every entry of the Raft log, and compares them with the indexes, the counters and the digest. The
 // error names the corrupted part, or the evidence that entries were lost. It is an
 // [ErrDirectoryInUse] if the node is running.
-func Verify(dir string) (Verified, error) { return VerifyContext(context.Background(), dir, nil) }
-
-// VerifyContext is like [Verify], but ends with ctx. Unless progress is nil, it's called often, with what the
-// verification is doing and how much of that is done.
-func VerifyContext(
+//
+// Unless progress is nil, it's called often, with what the verification is doing and how much of that is done.
+func Verify(
 	ctx context.Context, dir string, progress func(step string, done, total uint64),
 ) (v Verified, err error) {
 	ctx = store.OnProgress(ctx, progress)
@@ -119,14 +117,14 @@ func VerifyContext(
 	v.NodeID = own.NodeID
 	v.Name = own.Name
 	v.Cluster = own.ClusterID
-	if v.Store, err = raftfsm.VerifyContext(ctx, filepath.Join(dir, "store"), store.Options{}); err != nil {
+	if v.Store, err = raftfsm.Verify(ctx, filepath.Join(dir, "store"), store.Options{}); err != nil {
 		return v, err
 	}
 	if c := v.Store.Cluster; !own.Owns(c, v.Store.Applied.Index) {
 		return v, fmt.Errorf("%w: the store is of cluster %s, and %s says %s",
 			oncelog.ErrCorrupt, c, filepath.Join(dir, datadir.IdentityFile), own.ClusterID)
 	}
-	v.FirstIndex, v.LastIndex, err = raftlog.VerifyContext(ctx, dir, own.NodeID, own.ClusterID, v.Store.Applied)
+	v.FirstIndex, v.LastIndex, err = raftlog.Verify(ctx, dir, own.NodeID, own.ClusterID, v.Store.Applied)
 	if err != nil {
 		return v, err
 	}

@@ -13,9 +13,9 @@ import (
 
 // asCluster returns the cluster as this node's parts see it. The result looks up the proposer, the
 // gate and the monitor at each call, so a part can be created before they exist.
-func (n *Node) asCluster() part.AwaitingCluster { return delegate{n} }
+func (n *Node) asCluster() part.Cluster { return delegate{n} }
 
-// delegate implements [part.AwaitingCluster]. It is a type of its own so that its methods don't become
+// delegate implements [part.Cluster]. It is a type of its own so that its methods don't become
 // part of the API of [Node].
 type delegate struct{ n *Node }
 

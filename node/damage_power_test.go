@@ -224,7 +224,7 @@ func TestTheAdviceForADamagedJournalLosesNothing(t *testing.T) {
 	t.Parallel()
 	u := unplug(t, true, false)
 	c := u.with(t, garbledRecord("moved"))
-	_, verdict := Verify(c.DataDir)
+	_, verdict := Verify(t.Context(), c.DataDir, nil)
 	_, refusal := DrainJournal(c.DataDir)
 	for _, err := range []error{refusal, verdict} {
 		require.ErrorContains(t, err, "start the node with this version")

@@ -146,7 +146,7 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	closeAll(t, nodes)
 	undamaged := t.TempDir()
 	require.NoError(t, os.CopyFS(undamaged, os.DirFS(filepath.Join(c.images, victim.c.Name))))
-	whole, err := Verify(undamaged)
+	whole, err := Verify(t.Context(), undamaged, nil)
 	require.NoError(t, err)
 	c.lastIndex = whole.LastIndex
 	return c
@@ -179,7 +179,7 @@ func (c *crashed) survives(t *testing.T, d damage) {
 	victim, intact, third := c.restore(t, c.victim), c.restore(t, c.intact), c.restore(t, c.third)
 	victim.failed = true
 	d.apply(t, victim.c.DataDir, filepath.Join(c.images, "older"))
-	verified, verdict := Verify(victim.c.DataDir)
+	verified, verdict := Verify(t.Context(), victim.c.DataDir, nil)
 	if verdict == nil && verified.LastIndex != c.lastIndex {
 		t.Errorf("verify finds nothing, but the log ends at %d instead of %d", verified.LastIndex, c.lastIndex)
 	}
@@ -303,7 +303,7 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 	}
 
 	for range 2 {
-		_, err = Verify(c.DataDir)
+		_, err = Verify(t.Context(), c.DataDir, nil)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		_, err = New(c)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
@@ -336,7 +336,7 @@ func TestAClusterResumesAfterTornWritesOnAllNodes(t *testing.T) {
 		nodes[0].restart()
 		require.Contains(t, nodes[0].status().Problem, "its Raft log was damaged")
 		require.NoError(t, nodes[0].Close())
-		_, err = Verify(nodes[0].c.DataDir)
+		_, err = Verify(t.Context(), nodes[0].c.DataDir, nil)
 		require.ErrorContains(t, err, "hasn't caught up yet")
 
 		for _, n := range nodes {
@@ -356,7 +356,7 @@ func TestAGapInTheLogIsNamed(t *testing.T) {
 	c := testNode(t, "format-1")
 	c.DataDir = firstFormat(t)
 	path := filepath.Join(c.DataDir, raftlog.File)
-	v, err := Verify(c.DataDir)
+	v, err := Verify(t.Context(), c.DataDir, nil)
 	require.NoError(t, err)
 	hidden := v.LastIndex - 1
 	require.Greater(t, hidden, v.Store.Applied.Index)
@@ -364,7 +364,7 @@ func TestAGapInTheLogIsNamed(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(s.DeleteRange(hidden<<8, v.LastIndex<<8-1), s.Close()))
 
-	_, verdict := Verify(c.DataDir)
+	_, verdict := Verify(t.Context(), c.DataDir, nil)
 	_, startErr := New(c)
 	for _, err := range []error{startErr, verdict} {
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)

@@ -190,7 +190,7 @@ func TestANodeThatWasDownPurgesWhenItReturns(t *testing.T) {
 		require.Zero(t, others[1].group.FSM.Restored(), "a node that is up to date needs no copy")
 		require.NoError(t, down.Close())
 		awaitPending(t, leader.Node)
-		_, err = Verify(down.c.DataDir)
+		_, err = Verify(t.Context(), down.c.DataDir, nil)
 		require.NoError(t, err)
 	})
 }

@@ -38,7 +38,7 @@ func TestEarlierFormatsOpen(t *testing.T) {
 			c := testNode(t, name)
 			var want findings
 			c.DataDir, want = fixture(t, name)
-			v, err := Verify(c.DataDir)
+			v, err := Verify(t.Context(), c.DataDir, nil)
 			require.NoError(t, err)
 			require.Greater(t, v.FirstIndex, uint64(1), "the log was truncated")
 			require.Greater(t, v.LastIndex, v.Store.Applied.Index, "the log has more than the store")
@@ -81,7 +81,7 @@ func TestADamagedEntryIsAnErrorOfTheStart(t *testing.T) {
 	c := testNode(t, "format-1")
 	c.DataDir = firstFormat(t)
 	path := filepath.Join(c.DataDir, raftlog.File)
-	v, err := Verify(c.DataDir)
+	v, err := Verify(t.Context(), c.DataDir, nil)
 	require.NoError(t, err)
 	s, err := raftboltdb.NewBoltStore(path)
 	require.NoError(t, err)

@@ -88,7 +88,7 @@ func (g *growingNode) open(dir string) {
 }
 
 func (g *growingNode) verify(dir string) {
-	_, err := Verify(dir)
+	_, err := Verify(g.b.Context(), dir, nil)
 	require.NoError(g.b, err)
 }
 
@@ -151,7 +151,7 @@ func (g *growingStore) open(dir string) {
 }
 
 func (g *growingStore) verify(dir string) {
-	_, _, err := store.VerifyContext(g.b.Context(), filepath.Join(dir, "store"), store.Options{})
+	_, _, err := store.Verify(g.b.Context(), filepath.Join(dir, "store"), store.Options{})
 	require.NoError(g.b, err)
 }
 

@@ -70,7 +70,7 @@ func TestAStopLeavesNoJournal(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")
 	last := crashWithJournal(t, c)
-	v, err := Verify(c.DataDir)
+	v, err := Verify(t.Context(), c.DataDir, nil)
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, v.LastIndex, last)
 

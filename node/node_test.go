@@ -256,7 +256,7 @@ func TestALogThatIsNotTheNodesOwnIsRefused(t *testing.T) {
 		_, err := New(c)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		require.ErrorContains(t, err, log)
-		_, err = Verify(c.DataDir)
+		_, err = Verify(t.Context(), c.DataDir, nil)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	}
 }

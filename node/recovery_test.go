@@ -78,7 +78,7 @@ func TestTheLastOfThreeRecoversAlone(t *testing.T) {
 
 		// The node restarts. It doesn't apply the file again, and its log is valid.
 		require.NoError(t, last.Close())
-		_, err = Verify(last.c.DataDir)
+		_, err = Verify(t.Context(), last.c.DataDir, nil)
 		require.NoError(t, err)
 		last.restart()
 		awaitReady(t, last.Node)
@@ -265,7 +265,7 @@ func TestARecoveryFileThatCanNotBeFollowedChangesNothing(t *testing.T) {
 		awaitReady(t, n)
 		own := n.ID()
 		require.NoError(t, n.Close())
-		before, err := Verify(c.DataDir)
+		before, err := Verify(t.Context(), c.DataDir, nil)
 		require.NoError(t, err)
 		for name, test := range map[string]struct{ text, want string }{
 			"no JSON":            {`[{"id"`, "line 1: unexpected end"},
@@ -284,7 +284,7 @@ func TestARecoveryFileThatCanNotBeFollowedChangesNothing(t *testing.T) {
 			require.ErrorContains(t, err, filepath.Join(c.DataDir, "peers.json"), name)
 			require.FileExists(t, filepath.Join(c.DataDir, "peers.json"), name)
 		}
-		after, err := Verify(c.DataDir)
+		after, err := Verify(t.Context(), c.DataDir, nil)
 		require.NoError(t, err)
 		require.Equal(t, before, after)
 	})

@@ -244,7 +244,7 @@ func TestEachMomentOfAnEarlierPlaceIsRestored(t *testing.T) {
 	dir, states := unpackPlace(t)
 	from := place.Directory(dir)
 	for _, want := range states {
-		_, err := Verify(requireRestores(t, from, want))
+		_, err := Verify(t.Context(), requireRestores(t, from, want), nil)
 		require.NoError(t, err)
 	}
 	restore := func(until time.Time, entry uint64) (Restored, error) {

@@ -22,11 +22,11 @@ func TestVerifyADirectory(t *testing.T) {
 	require.NoError(t, err)
 	stats, err := n.Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
-	_, err = Verify(c.DataDir)
+	_, err = Verify(t.Context(), c.DataDir, nil)
 	require.ErrorIs(t, err, ErrDirectoryInUse)
 	require.NoError(t, n.Close())
 
-	v, err := Verify(c.DataDir)
+	v, err := Verify(t.Context(), c.DataDir, nil)
 	require.NoError(t, err)
 	require.Equal(t, stats.Digest, v.Store.Digest.String(), "what the running node told")
 	require.Equal(t, uint64(400), v.Store.Unique)
@@ -46,7 +46,7 @@ func TestVerifyADirectory(t *testing.T) {
 	damaged := bytes.ReplaceAll(file, []byte("bulky-399"), []byte("bulky-39X"))
 	require.NotEqual(t, file, damaged)
 	require.NoError(t, os.WriteFile(log, damaged, 0o600))
-	_, err = Verify(c.DataDir)
+	_, err = Verify(t.Context(), c.DataDir, nil)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, log)
 }
@@ -54,7 +54,7 @@ func TestVerifyADirectory(t *testing.T) {
 func TestVerifyIsNoStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, err := Verify(dir)
+	_, err := Verify(t.Context(), dir, nil)
 	require.ErrorIs(t, err, os.ErrNotExist)
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)

@@ -104,7 +104,7 @@ func TestADirectoryOfALaterVersionIsRefused(t *testing.T) {
 			_, err := New(c)
 			require.ErrorContains(t, err, path)
 			require.True(t, errors.Is(err, ErrForeignDirectory) || errors.Is(err, oncelog.ErrCorrupt), err)
-			_, err = Verify(c.DataDir)
+			_, err = Verify(t.Context(), c.DataDir, nil)
 			require.ErrorContains(t, err, path)
 			require.Equal(t, before, contents(t, path), "it is left as it is")
 		})

@@ -47,14 +47,9 @@ func ReadCopy(c *store.Checkpoint) (Verified, error) {
 }
 
 // Verify checks the store in dir, like [store.Verify], and the state machine's metadata in it. No
-// process may have the store open.
-func Verify(dir string, o store.Options) (Verified, error) {
-	return VerifyContext(context.Background(), dir, o)
-}
-
-// VerifyContext is like [Verify], but ends with ctx, and reports its progress (see [store.OnProgress]).
-func VerifyContext(ctx context.Context, dir string, o store.Options) (Verified, error) {
-	state, entries, err := store.VerifyContext(ctx, dir, o)
+// process may have the store open. It reports its progress (see [store.OnProgress]).
+func Verify(ctx context.Context, dir string, o store.Options) (Verified, error) {
+	state, entries, err := store.Verify(ctx, dir, o)
 	if err != nil {
 		return Verified{}, err
 	}

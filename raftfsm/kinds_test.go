@@ -35,7 +35,7 @@ func TestTheLogRecordsWhichKindsMembersKnow(t *testing.T) {
 	r.send(follower)
 	require.Equal(t, want, follower.fsm.Kinds())
 	follower.close()
-	_, err := Verify("data", store.Options{FS: follower.fs})
+	_, err := Verify(t.Context(), "data", store.Options{FS: follower.fs})
 	require.NoError(t, err)
 	follower.open()
 	defer follower.close()

@@ -120,7 +120,7 @@ func TestRulesAreReplicated(t *testing.T) {
 	_, same := follower.fsm.State()
 	require.Equal(t, digest, same)
 	follower.close()
-	verified, err := Verify("data", store.Options{FS: follower.fs})
+	verified, err := Verify(t.Context(), "data", store.Options{FS: follower.fs})
 	require.NoError(t, err)
 	require.Equal(t, digest, verified.Digest)
 

@@ -181,7 +181,7 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	configuration, err := checkpoint.Meta(metaConfiguration)
 	if err != nil {
-		checkpoint.VerifyContext(s.Running)
+		checkpoint.Verify(s.Running)
 		return nil, nil, errors.Join(err, checkpoint.Close())
 	}
 	meta := snapshotMeta(id, checkpoint.RaftPosition(), configuration)
@@ -241,7 +241,7 @@ func (c *SentCopy) Read(p []byte) (int, error) {
 func (c *SentCopy) Failed(reason error) {
 	// Only the text of the follower's error crosses the network.
 	if c.unreadable || strings.Contains(reason.Error(), oncelog.ErrCorrupt.Error()) {
-		c.checkpoint.VerifyContext(c.running)
+		c.checkpoint.Verify(c.running)
 	}
 }
 
@@ -295,7 +295,7 @@ func (k *snapshotSink) Write(p []byte) (int, error) {
 		k.done = make(chan error, 1)
 		go func() {
 			var err error
-			k.incoming, err = k.snapshots.store.ReceiveContext(k.snapshots.Running, r)
+			k.incoming, err = k.snapshots.store.Receive(k.snapshots.Running, r)
 			r.CloseWithError(err)
 			k.done <- err
 		}()

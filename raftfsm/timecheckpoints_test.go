@@ -55,7 +55,7 @@ func TestTimeCheckpointsAreReplicated(t *testing.T) {
 	r.send(follower)
 	require.Equal(t, want, follower.fsm.TimeCheckpoints())
 	follower.close()
-	_, err := Verify("data", store.Options{FS: follower.fs})
+	_, err := Verify(t.Context(), "data", store.Options{FS: follower.fs})
 	require.NoError(t, err)
 
 	_, err = Refound(r.store, uuid.New(), raft.Server{ID: raft.ServerID(nodeB.String()), Address: "new"})

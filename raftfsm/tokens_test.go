@@ -132,7 +132,7 @@ func TestTokensAreReplicated(t *testing.T) {
 	r.open()
 	require.Equal(t, want, r.fsm.tokens)
 	r.close()
-	verified, err := Verify("data", store.Options{FS: r.fs})
+	verified, err := Verify(t.Context(), "data", store.Options{FS: r.fs})
 	require.NoError(t, err)
 	require.Equal(t, digest, verified.Digest)
 
@@ -141,6 +141,6 @@ func TestTokensAreReplicated(t *testing.T) {
 		return map[string][]byte{metaToken + "7": []byte("x")}
 	}))
 	r.close()
-	_, err = Verify("data", store.Options{FS: r.fs})
+	_, err = Verify(t.Context(), "data", store.Options{FS: r.fs})
 	require.ErrorContains(t, err, "no name of a token")
 }

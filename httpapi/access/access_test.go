@@ -89,7 +89,7 @@ func TestRights(t *testing.T) {
 	shop := newGrant(Token{Settings: settings(nil)})
 	require.True(t, shop.May(Publish))
 	require.False(t, shop.May(Read))
-	require.Equal(t, `the token "shop" may publish, not read`, shop.Refusal(Read))
+	require.Equal(t, `the token "shop" may publish, not read`, shop.Denial(Read))
 	for topic, may := range map[string]bool{
 		"order": true, "orders": false, "orde": false, "payment": false, "payment.": true, "payment.card": true, "": false, "payment.*": true,
 	} {

@@ -12,10 +12,10 @@ func TestARootTokenOutlivesAnother(t *testing.T) {
 	valid, drop := context.WithCancel(t.Context())
 	known := true
 	g := NewRootToken(valid, func() bool { return known })
-	require.False(t, g.Refused())
+	require.False(t, g.Denied())
 	drop()
 	require.True(t, g.Ended())
-	require.False(t, g.Refused(), "the token is still accepted")
+	require.False(t, g.Denied(), "the token is still accepted")
 	known = false
-	require.True(t, g.Refused())
+	require.True(t, g.Denied())
 }

@@ -165,10 +165,10 @@ func AppendGrantOf(dst []byte, g *oncelog.HoldReceipt, h *oncelog.Hold) []byte {
 	return append(appendTime(append(dst, `,"timestamp":`...), h.Timestamp), '}')
 }
 
-// AppendHoldResultsWithFields appends the response to a batch of holds. Each result is the response that its
+// AppendHoldResults appends the response to a batch of holds. Each result is the response that its
 // hold would have gotten alone: a grant, or a problem document. The grants are those of
 // [AppendGrantWithFields].
-func AppendHoldResultsWithFields(
+func AppendHoldResults(
 	dst []byte, results []HoldResult, fieldsOf func(*oncelog.HoldReceipt) []string,
 ) []byte {
 	dst = append(dst, `{"results":[`...)
@@ -197,7 +197,7 @@ func (d *Decoder) Grant(text []byte) (g oncelog.HoldReceipt, err error) {
 	return r.Grant, nil
 }
 
-// HoldResults decodes the text written by [AppendHoldResultsWithFields]. The error of each result is a
+// HoldResults decodes the text written by [AppendHoldResults]. The error of each result is a
 // [*Problem].
 func (d *Decoder) HoldResults(text []byte) (results []HoldResult, err error) {
 	err = d.read(text, func() error {

@@ -132,7 +132,7 @@ func TestRestoredDirectory(t *testing.T) {
 	cluster, err := f.Restore(dir, "n1")
 	require.NoError(t, err)
 	require.NotEqual(t, info.ClusterID, cluster)
-	v, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{})
+	v, err := raftfsm.Verify(t.Context(), filepath.Join(dir, "store"), store.Options{})
 	require.NoError(t, err)
 	require.Equal(t, cluster, v.Cluster)
 	require.Len(t, v.Servers, 1)

@@ -39,11 +39,11 @@ func CreateNode(dir, name, clusterName string, fill func(*store.Store) error) (c
 
 // hasNoEntries reports whether a node's store and Raft log are intact and empty.
 func hasNoEntries(dir string, own datadir.Identity) bool {
-	state, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{})
+	state, err := raftfsm.Verify(context.Background(), filepath.Join(dir, "store"), store.Options{})
 	if err != nil || state.Applied.Index > 0 {
 		return false
 	}
-	_, last, err := raftlog.Verify(dir, own.NodeID, own.ClusterID, state.Applied)
+	_, last, err := raftlog.Verify(context.Background(), dir, own.NodeID, own.ClusterID, state.Applied)
 	return err == nil && last == 0
 }
 
@@ -90,14 +90,14 @@ func (n newNode) writeStore(fill func(*store.Store) error) (at store.RaftPositio
 	return at, former, err
 }
 
-// LoadContext replaces a store's state with the backup that r returns, and verifies it. Its errors are those
-// of [Open]. It uses ctx like [store.Store.ReceiveContext].
-func LoadContext(ctx context.Context, s *store.Store, r io.Reader) (Info, error) {
+// Load replaces a store's state with the backup that r returns, and verifies it. Its errors are those
+// of [Open]. It uses ctx like [store.Store.Receive].
+func Load(ctx context.Context, s *store.Store, r io.Reader) (Info, error) {
 	info, _, err := readHeader(r)
 	if err != nil {
 		return Info{}, fmt.Errorf("header: %w", err)
 	}
-	incoming, err := s.ReceiveContext(ctx, r)
+	incoming, err := s.Receive(ctx, r)
 	if err != nil {
 		return Info{}, err
 	}

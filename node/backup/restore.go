@@ -72,7 +72,7 @@ func (f *File) prove(ctx context.Context) error {
 	if f.Info, f.begin, err = readHeader(bufio.NewReader(f.file)); err != nil {
 		return fmt.Errorf("header: %w", err)
 	}
-	checkpoint, err := store.OpenArchiveContext(ctx, f.content, f.begin, f.Size, store.Options{})
+	checkpoint, err := store.OpenArchive(ctx, f.content, f.begin, f.Size, store.Options{})
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (f *File) prove(ctx context.Context) error {
 // The new log continues after the backup's last entry.
 func (f *File) Restore(dir, name string) (cluster uuid.UUID, err error) {
 	return CreateNode(dir, name, "", func(s *store.Store) error {
-		_, err := LoadContext(f.content.ctx, s, io.NewSectionReader(f.content, 0, f.Size))
+		_, err := Load(f.content.ctx, s, io.NewSectionReader(f.content, 0, f.Size))
 		return err
 	})
 }

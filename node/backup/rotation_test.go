@@ -25,7 +25,11 @@ func rotate(t *testing.T, dir string, content io.Reader, now time.Time) (Rotated
 	r, err := OpenRotation(dir)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, r.Close()) }()
-	return r.Save(t.Context(), content, now, 2)
+	added, err := r.Add(t.Context(), content, now)
+	if err != nil {
+		return added, err
+	}
+	return r.Prune(added, 2)
 }
 
 func mustRotate(t *testing.T, dir string, content []byte, now time.Time) Rotated {

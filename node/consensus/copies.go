@@ -87,7 +87,7 @@ func (t *raftTransport) sendCopy(
 	case errors.Is(err, transport.ErrUnknownKind): // the follower runs an earlier version
 		return t.NetworkTransport.InstallSnapshot(id, to, request, response, data)
 	case errors.Is(err, transfer.ErrUnreadable):
-		sent.Checkpoint().VerifyContext(ctx)
+		sent.Checkpoint().Verify(ctx)
 	case errors.Is(err, transfer.ErrNoRoom):
 		_ = sent.Close() // room may take days, and the checkpoint keeps erasures pending
 		sender.AwaitRoom(ctx)

@@ -2,14 +2,14 @@ package consensus
 
 import "context"
 
-// PurgeLog is [raftlog.Log.PurgeKeeping] for the log that Raft is using. The log then counts as purged up
+// PurgeLog is [raftlog.Log.Purge] for the log that Raft is using. The log then counts as purged up
 // to index, but only loses the entries up to cut, because the later ones contain nothing that is erased.
 func (g *Group) PurgeLog(ctx context.Context, index, cut uint64) error {
-	// PurgeKeeping truncates too, but neither flushes the store nor clears Raft's cache.
+	// Purge truncates too, but neither flushes the store nor clears Raft's cache.
 	if err := g.truncate(cut); err != nil {
 		return err
 	}
-	return g.Log.PurgeKeeping(ctx, index, cut)
+	return g.Log.Purge(ctx, index, cut)
 }
 
 // truncate drops the entries up to an applied one from the log.

@@ -72,7 +72,7 @@ func (k *Keeper) Consumer(ctx context.Context, name string) (oncelog.Consumer, e
 
 // Consumers returns all consumers without their claims.
 func (k *Keeper) Consumers(ctx context.Context) ([]oncelog.Consumer, error) {
-	if err := k.cluster().CatchUp(ctx); err != nil {
+	if err := k.Cluster.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	state := k.FSM.Consumers()

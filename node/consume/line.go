@@ -209,7 +209,7 @@ func (k *Keeper) Asked() map[string]int {
 // than a minute ago.
 func (k *Keeper) askedAt(name string) (at time.Time) {
 	own := membership.Answer{Status: membership.Status{Asked: k.Asked()}, At: time.Now()}
-	for _, a := range slices.AppendSeq([]membership.Answer{own}, maps.Values(k.cluster().Answers())) {
+	for _, a := range slices.AppendSeq([]membership.Answer{own}, maps.Values(k.Cluster.Answers())) {
 		ago, asked := a.Asked[name]
 		if t := a.At.Add(-time.Duration(ago) * time.Second); asked && t.After(at) && time.Since(t) < askedMemory {
 			at = t

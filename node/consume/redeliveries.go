@@ -30,7 +30,7 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 		return o, nil
 	}
 	if d.dead {
-		if err := k.cluster().Knows(ctx, raftfsm.KindRetries); err != nil {
+		if err := k.Cluster.Knows(ctx, raftfsm.KindRetries); err != nil {
 			return o, fmt.Errorf("%w, so dead letters can't be retried yet", err)
 		}
 	}

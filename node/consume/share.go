@@ -51,7 +51,7 @@ func holdersOf(c *consumer.Consumer, except string, now uint64) map[string]int {
 
 // othersWaiting returns how many workers other than the holders are waiting, on any node.
 func (k *Keeper) othersWaiting(name string, holders map[string]int) (waiting int) {
-	for id, a := range k.cluster().Answers() {
+	for id, a := range k.Cluster.Answers() {
 		// This node's own status may be a second old, so its line is counted below.
 		if id != k.Self && time.Since(a.At) < maxAnswerAge {
 			waiting += a.Waiting[name]

@@ -9,7 +9,7 @@
 //   - [Async] sits between Raft and a Log. It lets a leader write entries to disk while it sends them.
 //   - [Log.RunJournal] lets small writes take one sync instead of two.
 //   - [Truncation] decides by size when to truncate the log.
-//   - [Log.PurgeKeeping] removes what is left of old entries from the files, after events were erased.
+//   - [Log.Purge] removes what is left of old entries from the files, after events were erased.
 //
 // Guarantees:
 //

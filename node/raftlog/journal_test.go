@@ -92,7 +92,7 @@ func TestDamageToTheJournalIsNoticed(t *testing.T) {
 		require.ErrorContains(t, err, path+" has a sector at byte")
 	}
 	require.NoError(t, os.Remove(path))
-	_, _, err := Verify(v.dir, v.node, uuid.New(), store.RaftPosition{})
+	_, _, err := Verify(t.Context(), v.dir, v.node, uuid.New(), store.RaftPosition{})
 	require.ErrorContains(t, err, path+" is missing")
 }
 

@@ -25,7 +25,7 @@ func TestKeptEntriesTakeTheirEstimatedSpaceAndReturnIt(t *testing.T) {
 		}
 		require.NoError(t, l.StoreLogs(all))
 		require.InDelta(t, 1.25, float64(r.SizeFrom(0).Disk)/float64(l.FileSize()), 0.3, "entries of %d bytes", size)
-		require.NoError(t, l.Purge(t.Context(), 1))
+		require.NoError(t, l.Purge(t.Context(), 1, 1))
 		firstAfterDrop := func() uint64 {
 			require.NoError(t, r.drop(t.Context(), l))
 			first, err := l.FirstIndex()

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"context"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -56,7 +57,7 @@ func (v votedLog) write(t *testing.T, data []byte) {
 }
 
 func (v votedLog) verify() (last uint64, err error) {
-	_, last, err = Verify(v.dir, v.node, uuid.New(), store.RaftPosition{})
+	_, last, err = Verify(context.Background(), v.dir, v.node, uuid.New(), store.RaftPosition{})
 	return last, err
 }
 

@@ -66,13 +66,13 @@ func (l *Log) readPurged() error {
 	return err
 }
 
-// PurgeKeeping removes the entries up to cut from the log and from its files. The store must have them on disk.
+// Purge removes the entries up to cut from the log and from its files. The store must have them on disk.
 // The log then counts as purged up to index, so the entries in between must contain nothing that is erased.
 //
 // Raft only waits while the journal is drained, and while the last few entries are copied and the file is
-// renamed. After an error, the log is intact, or it has told the node to stop. Don't call PurgeKeeping during
+// renamed. After an error, the log is intact, or it has told the node to stop. Don't call Purge during
 // Close.
-func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
+func (l *Log) Purge(ctx context.Context, index, cut uint64) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
 	return l.newPurge(index, cut).run(ctx)
@@ -103,7 +103,7 @@ func (l *Log) newPurge(index, cut uint64) *purge {
 	return &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
 }
 
-// purge is a call of [Log.PurgeKeeping].
+// purge is a call of [Log.Purge].
 type purge struct {
 	log *Log
 	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.

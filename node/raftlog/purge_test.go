@@ -138,7 +138,7 @@ func (b *busyLog) requireSurvives(when string, log, leftover []byte) {
 	l, failed := openWithSmallJournal(t, dir)
 	b.requireWhole(l, when)
 	if l.Purged() < erasure {
-		require.NoError(t, l.Purge(t.Context(), erasure), when)
+		require.NoError(t, l.Purge(t.Context(), erasure, erasure), when)
 		b.requireWhole(l, when)
 	}
 	require.NoError(t, errors.Join(*failed, l.Close()), when)
@@ -237,7 +237,7 @@ func TestTheLogIsDroppedDuringAPurge(t *testing.T) {
 func TestAPurgeCanKeepEntriesBeforeItsIndex(t *testing.T) {
 	t.Parallel()
 	b := newBusyLog(t)
-	require.NoError(t, b.PurgeKeeping(t.Context(), b.applied, erasure))
+	require.NoError(t, b.Purge(t.Context(), b.applied, erasure))
 	require.Equal(t, b.applied, b.Purged())
 	require.False(t, hasSecret(t, b.dir))
 	b.requireWhole(b.Log, "after the purge")
@@ -252,7 +252,7 @@ func TestAPurgeRemovesTheJournal(t *testing.T) {
 	require.NoError(t, b.StoreLog(sized(last+2, b.term, 1)))
 	require.Contains(t, string(contentOf(t, filepath.Join(b.dir, JournalFile))), secret)
 	b.applied = last + 2
-	require.NoError(t, b.Purge(t.Context(), last+1))
+	require.NoError(t, b.Purge(t.Context(), last+1, last+1))
 	require.False(t, hasSecret(t, b.dir))
 	requireBounds(t, b.Log, last+2, last+2)
 }
@@ -261,7 +261,7 @@ func TestAPurgeRemovesTheJournal(t *testing.T) {
 func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	t.Parallel()
 	b := newBusyLog(t)
-	require.NoError(t, b.Purge(t.Context(), erasure))
+	require.NoError(t, b.Purge(t.Context(), erasure, erasure))
 	require.NoError(t, b.DeleteRange(0, erasure+1))
 	require.Equal(t, uint64(erasure), b.Purged(), "the first entries were committed")
 	startJournal(t, b.Log)
@@ -272,7 +272,7 @@ func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	require.Zero(t, b.Purged())
 	require.NoError(t, b.readPurged())
 	require.Zero(t, b.Purged(), "even after a restart")
-	require.NoError(t, b.Purge(t.Context(), erasure))
+	require.NoError(t, b.Purge(t.Context(), erasure, erasure))
 	require.False(t, hasSecret(t, b.dir))
 }
 

@@ -49,7 +49,7 @@ func TestAPurgeLeavesAHardLinkIntact(t *testing.T) {
 	b := newBusyLog(t)
 	length := b.enlarge()
 	require.NoError(t, os.Link(b.path, filepath.Join(t.TempDir(), File)))
-	require.NoError(t, b.Purge(t.Context(), erasure))
+	require.NoError(t, b.Purge(t.Context(), erasure, erasure))
 	require.EqualValues(t, oldFileBytes, length())
 }
 

@@ -53,7 +53,7 @@ func TestACopyOfALogInUseIsNoticed(t *testing.T) {
 		}
 		copied := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(copied, File), torn, 0o600))
-		if _, _, err := Verify(copied, node, uuid.New(), store.RaftPosition{}); err != nil {
+		if _, _, err := Verify(t.Context(), copied, node, uuid.New(), store.RaftPosition{}); err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt, "seed %d", seed)
 			noticed++
 		}

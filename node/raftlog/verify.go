@@ -18,13 +18,8 @@ import (
 
 // Verify reads every entry in the log of a stopped node, and changes nothing. It checks that the log
 // belongs to the node, continues where its store ends, and shows no sign of a loss. It returns the
-// log's first and last index.
-func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (first, last uint64, err error) {
-	return VerifyContext(context.Background(), dir, node, cluster, applied)
-}
-
-// VerifyContext is like [Verify], but ends with ctx, and reports its progress (see [store.OnProgress]).
-func VerifyContext(
+// log's first and last index, and reports its progress (see [store.OnProgress]).
+func Verify(
 	ctx context.Context, dir string, node, cluster uuid.UUID, applied store.RaftPosition,
 ) (first, last uint64, err error) {
 	path := filepath.Join(dir, File)

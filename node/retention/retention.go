@@ -56,11 +56,6 @@ type Trimmer struct {
 	// Uncounted returns the topics that must keep all events for now, because a new meter is still
 	// counting them. It may be nil.
 	Uncounted func() oncelog.TopicPatterns
-
-	// Deprecated: Operate and CatchUp are only used if Cluster is nil. They stand in for its methods
-	// Propose and CatchUp.
-	Operate func(context.Context, ...raftfsm.Operation) error
-	CatchUp func(context.Context) error
 }
 
 // Store finds events to remove. It is a [store.Store].
@@ -84,7 +79,7 @@ func NewTrimmer(g *consensus.Group, cluster part.Cluster, c *leaderclock.Clock, 
 
 // All returns the rules, ordered by topic.
 func (t *Trimmer) All(ctx context.Context) ([]oncelog.RetentionRule, error) {
-	if err := t.cluster().CatchUp(ctx); err != nil {
+	if err := t.Cluster.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return t.Rules(), nil
@@ -101,7 +96,7 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 	set := raftfsm.NewRetention(rule)
 	if feature, isNew := newFeatures[set.Kind()]; isNew {
 		// The leader checks this, too, but its rejection would be retried until the request times out.
-		if err := t.cluster().Knows(ctx, set.Kind()); err != nil {
+		if err := t.Cluster.Knows(ctx, set.Kind()); err != nil {
 			return fmt.Errorf("%w, so a rule can't %s yet", err, feature)
 		}
 		// Earlier versions stop at an entry of this kind even if it's rejected.
@@ -114,7 +109,7 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 			return errTooManyRules
 		}
 	}
-	_, err := t.cluster().Propose(ctx, set)
+	_, err := t.Cluster.Propose(ctx, set)
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
 		return errTooManyRules
 	}
@@ -143,14 +138,14 @@ func (t *Trimmer) Remove(ctx context.Context, topic string) error {
 		}
 		return fmt.Errorf("%w: there is no rule for the topic %q", oncelog.ErrNotFound, topic)
 	}
-	_, err = t.cluster().Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
+	_, err = t.Cluster.Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
 	return err
 }
 
 // Cutoff returns the position of the first event that a rule with this age would keep. Unlike the rule, it counts an
 // old event that only waits for its time checkpoint to become old too.
 func (t *Trimmer) Cutoff(ctx context.Context, age time.Duration) (uint64, error) {
-	if err := t.cluster().CatchUp(ctx); err != nil {
+	if err := t.Cluster.CatchUp(ctx); err != nil {
 		return 0, err
 	}
 	now, err := t.Now()
@@ -215,7 +210,7 @@ func (t *Trimmer) note(ctx context.Context) error {
 func (t *Trimmer) operate(ctx context.Context, operations ...raftfsm.Operation) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err := t.cluster().Propose(ctx, operations...)
+	_, err := t.Cluster.Propose(ctx, operations...)
 	return err
 }
 

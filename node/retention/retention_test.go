@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -39,19 +40,22 @@ func (l *fakeLog) trimmer() *Trimmer {
 		l.began = time.Now()
 	}
 	return &Trimmer{
-		Operate: func(_ context.Context, operations ...raftfsm.Operation) error {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.applied = append(l.applied, operations...)
-			return l.refused
-		},
-		CatchUp: func(context.Context) error {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if l.acknowledged != nil {
-				l.rules = l.acknowledged
-			}
-			return nil
+		Cluster: &part.Funcs{
+			KnowsFunc: func(context.Context, raftfsm.Kind) error { return nil },
+			ProposeFunc: func(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.applied = append(l.applied, operations...)
+				return 0, l.refused
+			},
+			CatchUpFunc: func(context.Context) error {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				if l.acknowledged != nil {
+					l.rules = l.acknowledged
+				}
+				return nil
+			},
 		},
 		Rules: func() []oncelog.RetentionRule {
 			l.mu.Lock()

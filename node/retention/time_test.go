@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -48,8 +49,9 @@ func newTimedLog(t *testing.T, clocks ...time.Duration) *timedLog {
 	require.NoError(t, err)
 	l := &timedLog{t: t, store: s, fsm: fsm, clocks: clocks}
 	l.Trimmer = &Trimmer{
-		Operate: l.operate, CatchUp: func(context.Context) error { return nil }, Leads: func() error { return nil },
-		Rules: fsm.Retention, TimeCheckpoints: fsm.TimeCheckpoints, Tick: func() uint64 { return uint64((l.ran - l.down).Milliseconds()) },
+		Cluster: &part.Funcs{ProposeFunc: l.propose, CatchUpFunc: func(context.Context) error { return nil }},
+		Leads:   func() error { return nil },
+		Rules:   fsm.Retention, TimeCheckpoints: fsm.TimeCheckpoints, Tick: func() uint64 { return uint64((l.ran - l.down).Milliseconds()) },
 		Now: func() (time.Time, error) {
 			var voters []uuid.UUID
 			answers := make(map[uuid.UUID]membership.Status)
@@ -88,10 +90,10 @@ func (l *timedLog) batch() raftfsm.Batch {
 	return raftfsm.Batch{Session: raftfsm.SessionID{Node: uuid.UUID{1}, Run: 1}, Number: l.index, OldestOpen: l.index}
 }
 
-func (l *timedLog) operate(_ context.Context, operations ...raftfsm.Operation) error {
+func (l *timedLog) propose(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
 	b := l.batch()
 	b.Operations = operations
-	return l.commit(raftfsm.EncodeOperations(b))
+	return 0, l.commit(raftfsm.EncodeOperations(b))
 }
 
 // pass lets time pass, with an event every minute.

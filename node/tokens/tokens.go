@@ -23,31 +23,19 @@ import (
 // need a quorum.
 type Registry struct {
 	access.Tokens
-	// Applied returns the index of the last entry that this node has applied.
-	Applied func() uint64
-	// Cluster asks all nodes for their progress, and returns the cluster with their last responses.
-	Cluster func(context.Context) (oncelog.Cluster, error)
-
-	// Deprecated: A registry from [NewRegistry] doesn't use Operate and CatchUp. Any other registry
-	// calls them to propose operations, and to wait for everything acknowledged before the call.
-	Operate func(context.Context, ...raftfsm.Operation) error
-	CatchUp func(context.Context) error
-
-	delegate part.Cluster
+	Cluster part.Cluster
 }
 
-// NewRegistry returns a node's registry, which always has the tokens that the node has applied. view
-// becomes [Registry.Cluster].
-func NewRegistry(g *consensus.Group, c part.Cluster, view func(context.Context) (oncelog.Cluster, error)) *Registry {
-	r := &Registry{delegate: c, Cluster: view}
-	r.Applied = func() uint64 { return g.Store.Applied().Index }
+// NewRegistry returns a node's registry, which always has the tokens that the node has applied.
+func NewRegistry(g *consensus.Group, c part.Cluster) *Registry {
+	r := &Registry{Cluster: c}
 	g.FSM.OnTokens(r.Replace)
 	return r
 }
 
 // All returns all tokens, newest last.
 func (r *Registry) All(ctx context.Context) ([]access.Token, error) {
-	if err := r.cluster().CatchUp(ctx); err != nil {
+	if err := r.Cluster.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return r.List(), nil
@@ -105,19 +93,12 @@ func (r *Registry) Remove(ctx context.Context, id uint32) (pending []string, err
 }
 
 func (r *Registry) change(ctx context.Context, operations ...raftfsm.Operation) ([]string, error) {
-	_, err := r.cluster().Propose(ctx, operations...)
+	_, err := r.Cluster.Propose(ctx, operations...)
 	if errors.Is(err, raftfsm.ErrTooManyTokens) {
 		return nil, fmt.Errorf("%w: %w: revoke tokens that nobody uses", oncelog.ErrRefused, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return r.Pending(ctx), nil
-}
-
-// Pending waits until all nodes have applied every change that this node knows to be acknowledged.
-// It returns the names of the nodes that don't do so in time. Without a quorum, it returns all
-// nodes.
-func (r *Registry) Pending(ctx context.Context) (names []string) {
-	return part.AwaitMembers(ctx, r.cluster(), r.Applied, r.Cluster)
+	return r.Cluster.AwaitMembers(ctx), nil
 }

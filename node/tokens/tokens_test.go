@@ -12,11 +12,13 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // fakeCluster has three nodes. The third node is behind by a duration.
 type fakeCluster struct {
+	part.Funcs
 	t       *testing.T
 	tokens  map[uint32][]byte
 	index   uint64
@@ -25,25 +27,27 @@ type fakeCluster struct {
 	failure error
 }
 
-func (c *fakeCluster) registry() *Registry {
-	r := &Registry{
-		CatchUp: func(context.Context) error { return c.failure },
-		Applied: func() uint64 { return c.index },
-		Cluster: func(context.Context) (all oncelog.Cluster, _ error) {
-			applied := []uint64{c.index, c.index + 1, c.index}
-			if time.Since(c.changed) < c.behind {
-				applied[2]--
-			}
-			for i, name := range []string{"n1", "n2", "n3"} {
-				all.Nodes = append(all.Nodes, oncelog.Member{Name: name, Status: oncelog.Alive, AppliedIndex: applied[i]})
-			}
-			return all, nil
-		},
+func (c *fakeCluster) view(context.Context) (all oncelog.Cluster, _ error) {
+	applied := []uint64{c.index, c.index + 1, c.index}
+	if time.Since(c.changed) < c.behind {
+		applied[2]--
 	}
-	r.Operate = func(_ context.Context, operations ...raftfsm.Operation) error {
+	for i, name := range []string{"n1", "n2", "n3"} {
+		all.Nodes = append(all.Nodes, oncelog.Member{Name: name, Status: oncelog.Alive, AppliedIndex: applied[i]})
+	}
+	return all, nil
+}
+
+func (c *fakeCluster) registry() *Registry {
+	r := &Registry{Cluster: c}
+	c.CatchUpFunc = func(context.Context) error { return c.failure }
+	c.AwaitMembersFunc = func(ctx context.Context) []string {
+		return part.AwaitMembers(ctx, c, func() uint64 { return c.index }, c.view)
+	}
+	c.ProposeFunc = func(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		require.Len(c.t, operations, 1)
 		if len(c.tokens) == 1 && operations[0].Code == raftfsm.PutToken {
-			return raftfsm.ErrTooManyTokens
+			return 0, raftfsm.ErrTooManyTokens
 		}
 		c.tokens = make(map[uint32][]byte)
 		if o := operations[0]; o.Code == raftfsm.PutToken {
@@ -52,7 +56,7 @@ func (c *fakeCluster) registry() *Registry {
 		c.index++
 		c.changed = time.Now()
 		r.Replace(c.tokens)
-		return nil
+		return 0, nil
 	}
 	return r
 }
@@ -99,8 +103,9 @@ func TestAnExpiredTokenMakesRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 3
 		stored := make(map[uint32][]byte)
-		r := (&fakeCluster{t: t}).registry()
-		r.Operate = func(_ context.Context, operations ...raftfsm.Operation) error {
+		c := &fakeCluster{t: t}
+		r := c.registry()
+		c.ProposeFunc = func(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
 			next := maps.Clone(stored)
 			for _, o := range operations {
 				next[o.Subject] = o.Argument
@@ -109,11 +114,11 @@ func TestAnExpiredTokenMakesRoom(t *testing.T) {
 				}
 			}
 			if len(next) > room {
-				return raftfsm.ErrTooManyTokens
+				return 0, raftfsm.ErrTooManyTokens
 			}
 			stored = next
 			r.Replace(stored)
-			return nil
+			return 0, nil
 		}
 		put := func(name string, lifetime time.Duration) error {
 			s := access.Settings{Name: name, Can: []access.Right{access.Read}, Topics: oncelog.TopicPatterns{"*"}, Expires: time.Now().Add(lifetime)}

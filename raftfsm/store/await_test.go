@@ -82,7 +82,7 @@ func TestASnapshotWakesReaders(t *testing.T) {
 	t.Parallel()
 	state, stream := sender(t)
 	s := openStore(t, vfs.NewMem())
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

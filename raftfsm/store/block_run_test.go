@@ -309,7 +309,7 @@ func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
 
 	seen := make(map[string]bool)
 	for _, crash := range c.during(func() { reclaim(t, s) }) {
-		state, _, err := VerifyContext(t.Context(), testDir, Options{FS: crash.disk})
+		state, _, err := Verify(t.Context(), testDir, Options{FS: crash.disk})
 		require.NoError(t, err, crash.op)
 		require.Equal(t, s.State(), state, crash.op)
 		after := openWithRuns(t, crash.disk)

@@ -118,7 +118,7 @@ func TestCrashAtEachStepOfSwap(t *testing.T) {
 	require.NoError(t, err)
 	old := s.State()
 	crashes := c.during(func() {
-		incoming, err := s.Receive(bytes.NewReader(stream))
+		incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 		require.NoError(t, err)
 		require.NoError(t, s.Swap(incoming))
 	})

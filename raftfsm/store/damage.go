@@ -22,15 +22,15 @@ func (s *Store) Damage() error {
 	return *s.gen.damage.Load()
 }
 
-// VerifyContext reads the whole checkpoint, and checks it like [Store.ReceiveContext]. [Store.Damage] has the result.
+// Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
 // It ends with ctx.
-func (c *Checkpoint) VerifyContext(ctx context.Context) {
+func (c *Checkpoint) Verify(ctx context.Context) {
 	_, err := verifyFiles(ctx, c.fs, c.dir, c.db, false)
 	c.noteDamage(err)
 }
 
 // VerifyChecksums finds the damage that a disk does to the checkpoint's tables, much faster than
-// [Checkpoint.VerifyContext]. Damage is an [oncelog.ErrCorrupt], which [Store.Damage] then returns too.
+// [Checkpoint.Verify]. Damage is an [oncelog.ErrCorrupt], which [Store.Damage] then returns too.
 func (c *Checkpoint) VerifyChecksums(ctx context.Context) error {
 	for _, f := range c.files {
 		if ctx.Err() != nil {

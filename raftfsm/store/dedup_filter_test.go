@@ -103,7 +103,7 @@ func TestKeysAreFoundAfterARestartAndASnapshot(t *testing.T) {
 	reopened := openStore(t, fs)
 	received := openStore(t, vfs.NewMem())
 	publish(t, received, event("a", "0", `{}`))
-	incoming, err := received.Receive(&snapshot)
+	incoming, err := received.Receive(t.Context(), &snapshot)
 	require.NoError(t, err)
 	require.NoError(t, received.Swap(incoming))
 	for _, s := range []*Store{reopened, received} {

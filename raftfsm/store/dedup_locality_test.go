@@ -82,7 +82,7 @@ func TestSwapForgetsTheLocalityCache(t *testing.T) {
 	publish(t, s, oldEvents(0, 200)...)
 	require.NotEmpty(t, s.keys.Inspect().Neighbors)
 	_, stream := sender(t)
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.NoError(t, s.Swap(incoming))
 	require.Empty(t, s.keys.Inspect().Neighbors)

@@ -121,7 +121,7 @@ func (w *keyWorld) swap() {
 	if stream == nil {
 		return
 	}
-	incoming, err := w.store.Receive(bytes.NewReader(stream))
+	incoming, err := w.store.Receive(w.t.Context(), bytes.NewReader(stream))
 	require.NoError(w.t, err)
 	require.NoError(w.t, w.store.Swap(incoming))
 	w.positions = positions

@@ -97,7 +97,7 @@ func TestAPowerLossDuringADropLosesNothing(t *testing.T) {
 		require.Equal(t, []Outcome{tooOld, {ID: 101, Duplicate: true}}, s.publish(100, 101), crash.op)
 		require.Equal(t, []Outcome{{ID: 300, Duplicate: true}, {ID: 301}}, s.publish(300, 301), crash.op)
 		require.NoError(t, s.Close())
-		_, _, err = VerifyContext(t.Context(), testDir, Options{FS: crash.disk})
+		_, _, err = Verify(t.Context(), testDir, Options{FS: crash.disk})
 		require.NoError(t, err, crash.op)
 	}
 	t.Logf("%d power losses, %d before the drop was on disk", len(crashes), replays)
@@ -231,7 +231,7 @@ func TestVerifyChecksTheEras(t *testing.T) {
 		require.NoError(t, damage(s))
 		require.NoError(t, s.flushAll(s.gen))
 		require.NoError(t, s.Close())
-		_, _, err := VerifyContext(t.Context(), testDir, Options{FS: fs})
+		_, _, err := Verify(t.Context(), testDir, Options{FS: fs})
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		require.ErrorContains(t, err, want)
 	}

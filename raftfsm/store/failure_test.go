@@ -135,7 +135,7 @@ func TestFailedSwap(t *testing.T) {
 		s, f, failures := brokenStore(t, broken)
 		publish(t, s, event("a", "1", `{}`))
 		before := s.State()
-		incoming, err := s.Receive(strings.NewReader(string(stream)))
+		incoming, err := s.Receive(t.Context(), strings.NewReader(string(stream)))
 		require.NoError(t, err, name)
 		f.on.Store(true)
 		require.ErrorIs(t, s.Swap(incoming), errDisk, name)
@@ -155,7 +155,7 @@ func TestFailedWriteOfCurrentStopsTheStore(t *testing.T) {
 		return op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, currentTemp) ||
 			op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, currentName)
 	})
-	incoming, err := s.Receive(strings.NewReader(string(stream)))
+	incoming, err := s.Receive(t.Context(), strings.NewReader(string(stream)))
 	require.NoError(t, err)
 	f.on.Store(true)
 	require.ErrorIs(t, s.Swap(incoming), errDisk)

@@ -76,7 +76,7 @@ func TestTailsGoWhenFilesWould(t *testing.T) {
 		"a full copy": func(t *testing.T, s *Store) {
 			other := openIndexed(t, vfs.NewMem(), 0)
 			publishCalls(t, other, 1200, 1)
-			incoming, err := s.Receive(bytes.NewReader(streamOf(t, other)))
+			incoming, err := s.Receive(t.Context(), bytes.NewReader(streamOf(t, other)))
 			require.NoError(t, err)
 			require.NoError(t, s.Swap(incoming))
 		},

@@ -296,7 +296,7 @@ func TestAPurgeDeletesTheFilesOfAnotherHistory(t *testing.T) {
 	publishCalls(t, other, 600, 0)
 	publishCalls(t, other, 400, 1)
 	before := indexPaths(s)
-	incoming, err := s.Receive(bytes.NewReader(streamOf(t, other)))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(streamOf(t, other)))
 	require.NoError(t, err)
 	require.NoError(t, s.Swap(incoming))
 	require.Equal(t, before, indexPaths(s), "nothing has verified them yet")

@@ -250,7 +250,7 @@ func snapshotAtEachStep(t *testing.T, log []Step) {
 		for _, step := range log[:cut] {
 			play(t, leader, step)
 		}
-		incoming, err := follower.Receive(bytes.NewReader(streamOf(t, leader)))
+		incoming, err := follower.Receive(t.Context(), bytes.NewReader(streamOf(t, leader)))
 		require.NoError(t, err)
 		require.NoError(t, follower.Swap(incoming))
 		for _, step := range log[cut:] {

@@ -204,7 +204,7 @@ func TestATotalOnlyFailsIfItsEventsAreGone(t *testing.T) {
 			sender := roundTrip(t, s)
 			sender.stopBackground()
 			shrinkAll(t, sender)
-			incoming, err := s.Receive(bytes.NewReader(streamOf(t, sender)))
+			incoming, err := s.Receive(t.Context(), bytes.NewReader(streamOf(t, sender)))
 			require.NoError(t, err)
 			require.NoError(t, s.Swap(incoming))
 		}},

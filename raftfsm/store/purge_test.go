@@ -238,7 +238,7 @@ func TestASnapshotBringsItsPurges(t *testing.T) {
 	c, err := leader.Checkpoint()
 	require.NoError(t, err)
 	stream := c.Reader()
-	incoming, err := follower.Receive(stream)
+	incoming, err := follower.Receive(t.Context(), stream)
 	require.NoError(t, err)
 	require.NoError(t, stream.Close())
 	require.NoError(t, c.Close())

@@ -207,7 +207,7 @@ func TestRetentionModel(t *testing.T) {
 			"snapshot": func(t *rapid.T) {
 				c, err := s.Checkpoint()
 				require.NoError(t, err)
-				incoming, err := s.Receive(c.Reader())
+				incoming, err := s.Receive(t.Context(), c.Reader())
 				require.NoError(t, err)
 				require.NoError(t, c.Close())
 				require.NoError(t, s.Swap(incoming))

@@ -241,7 +241,7 @@ func TestDiskSpaceComesBack(t *testing.T) {
 		state := s.State()
 		require.Equal(t, state, roundTrip(t, s).State())
 		require.NoError(t, s.Close())
-		verified, _, err := Verify(testDir, Options{FS: fs})
+		verified, _, err := Verify(t.Context(), testDir, Options{FS: fs})
 		require.NoError(t, err)
 		require.Equal(t, state, verified)
 	}
@@ -390,7 +390,7 @@ func TestDamagedTrimmedStoreIsFound(t *testing.T) {
 	removeAll(t, s, 100)
 	stream := streamOf(t, s)
 	receive := func() error {
-		_, err := openStore(t, vfs.NewMem()).Receive(bytes.NewReader(stream))
+		_, err := openStore(t, vfs.NewMem()).Receive(t.Context(), bytes.NewReader(stream))
 		return err
 	}
 	require.NoError(t, receive())

@@ -82,7 +82,7 @@ func TestNoResultDependsOnWarmingTheCache(t *testing.T) {
 		s := openWithRowCache(t, vfs.NewMem(), cacheBytes)
 		defer func() { require.NoError(t, s.Close()) }()
 		swap := func(stream []byte) {
-			incoming, err := s.Receive(bytes.NewReader(stream))
+			incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 			require.NoError(t, err)
 			require.NoError(t, s.Swap(incoming))
 			if !warms {

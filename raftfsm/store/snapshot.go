@@ -123,7 +123,7 @@ func (c *Checkpoint) State() State { return c.state() }
 // Size returns the exact length of the stream in bytes.
 func (c *Checkpoint) Size() int64 { return c.size }
 
-// Reader returns the checkpoint as a stream for [Store.ReceiveContext]. Each call returns a stream from
+// Reader returns the checkpoint as a stream for [Store.Receive]. Each call returns a stream from
 // the beginning. Close the reader before the checkpoint.
 func (c *Checkpoint) Reader() io.ReadCloser {
 	r, w := io.Pipe()

@@ -151,7 +151,7 @@ func (p *Partial) finishFile(f streamedFile, file vfs.File, arrived func(size in
 	return nil
 }
 
-// Verify checks the snapshot like [Store.ReceiveContext], after a Receive has succeeded. It often calls report with the
+// Verify checks the snapshot like [Store.Receive], after a Receive has succeeded. It often calls report with the
 // share of its work that is done. The result has the same files as p.
 func (p *Partial) Verify(ctx context.Context, report func(share float64)) (*Incoming, error) {
 	i := &Incoming{store: p.store, dir: p.dir}

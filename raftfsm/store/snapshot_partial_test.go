@@ -155,7 +155,7 @@ func TestSwapWaitsForNoCompaction(t *testing.T) {
 		_, err := s.Flush()
 		require.NoError(t, err)
 	}
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	isArmed.Store(true)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -11,13 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// OpenArchiveContext opens a checkpoint whose stream was saved in a file. The stream is in r, between the
-// offsets from and to. OpenArchiveContext reads the complete stream and then the whole database, and verifies
-// everything that [Store.ReceiveContext] verifies. It writes nothing to disk. If the stream is corrupted or
+// OpenArchive opens a checkpoint whose stream was saved in a file. The stream is in r, between the
+// offsets from and to. OpenArchive reads the complete stream and then the whole database, and verifies
+// everything that [Store.Receive] verifies. It writes nothing to disk. If the stream is corrupted or
 // incomplete, it returns an [oncelog.ErrCorrupt] that names the place. If a newer version wrote the stream,
 // it returns an [ErrFormat]. Close r after the checkpoint. It ends with ctx, and reports its progress (see
 // [OnProgress]).
-func OpenArchiveContext(ctx context.Context, r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
+func OpenArchive(ctx context.Context, r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
 	if o, err = o.withDefaults(); err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func OpenArchiveContext(ctx context.Context, r io.ReaderAt, from, to int64, o Op
 }
 
 // VerifyStream only verifies the checksums of a checkpoint's stream, in one pass and without a disk. Its errors are
-// those of [OpenArchiveContext].
+// those of [OpenArchive].
 func VerifyStream(r io.Reader) error {
 	files, left, err := readHeader(r)
 	if err != nil {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -20,7 +21,7 @@ import (
 func openSaved(stream []byte) (*Checkpoint, error) {
 	const before, behind = "header", "more"
 	file := bytes.NewReader(slices.Concat([]byte(before), stream, []byte(behind)))
-	return OpenArchive(file, int64(len(before)), file.Size()-int64(len(behind)), Options{})
+	return OpenArchive(context.Background(), file, int64(len(before)), file.Size()-int64(len(behind)), Options{})
 }
 
 func TestASavedStreamHasTheStateOfItsStore(t *testing.T) {

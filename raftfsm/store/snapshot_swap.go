@@ -19,12 +19,12 @@ type Incoming struct {
 	position RaftPosition
 }
 
-// ReceiveContext reads a complete stream from [Checkpoint.Reader] and writes it to disk next to the live
+// Receive reads a complete stream from [Checkpoint.Reader] and writes it to disk next to the live
 // state. It verifies the size and the checksum of every file. Then it reads the whole database and verifies
-// its digest. If the snapshot is corrupted or incomplete, ReceiveContext returns an [oncelog.ErrCorrupt] that
+// its digest. If the snapshot is corrupted or incomplete, Receive returns an [oncelog.ErrCorrupt] that
 // names the file, and removes what it wrote. The verification ends with ctx, and reports its progress (see
 // [OnProgress]). ctx doesn't interrupt r.
-func (s *Store) ReceiveContext(ctx context.Context, r io.Reader) (*Incoming, error) {
+func (s *Store) Receive(ctx context.Context, r io.Reader) (*Incoming, error) {
 	i := &Incoming{store: s, dir: s.transientDir(incomingPrefix, 0)} // the sender may not have purged anything
 	if err := i.receive(ctx, r); err != nil {
 		return nil, errors.Join(fmt.Errorf("receive a snapshot: %w", err), i.Discard())

@@ -58,7 +58,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	s := openStore(t, fs)
 	publish(t, s, event("a", "0", `{}`), event("other", "x", `{}`))
 
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.Equal(t, state.Applied, incoming.RaftPosition())
 	require.Equal(t, uint64(2), s.State().Unique, "the live state is unchanged")
@@ -91,7 +91,7 @@ func TestSwapForgetsUnflushedKeys(t *testing.T) {
 	state, stream := sender(t)
 	s := openStore(t, vfs.NewMem())
 	apply(t, s, 100, entry{records(event("a", "x", `{}`), event("other", "x", `{}`)), 1, nil})
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.NoError(t, s.Swap(incoming))
 	require.Equal(t, state, s.State())
@@ -102,7 +102,7 @@ func TestSwapForgetsUnflushedKeys(t *testing.T) {
 func roundTrip(t *testing.T, s *Store) *Store {
 	t.Helper()
 	to := openStore(t, vfs.NewMem())
-	incoming, err := to.Receive(bytes.NewReader(streamOf(t, s)))
+	incoming, err := to.Receive(t.Context(), bytes.NewReader(streamOf(t, s)))
 	require.NoError(t, err)
 	require.NoError(t, to.Swap(incoming))
 	return to
@@ -151,7 +151,7 @@ func TestReadersGoOnAcrossSwap(t *testing.T) {
 	for i := range 10 {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`), event("b", fmt.Sprint(i), `{"x":"`+strings.Repeat("y", 500)+`"}`))
 	}
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	var seen []uint64
 	for r, err := range s.Events(context.Background(), oncelog.Query{}) {
@@ -168,12 +168,12 @@ func TestDiscardAndLeftovers(t *testing.T) {
 	_, stream := sender(t)
 	fs := vfs.NewMem()
 	s := openStore(t, fs)
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.NoError(t, incoming.Discard())
 	onlyLive(t, s)
 
-	_, err = s.Receive(bytes.NewReader(stream))
+	_, err = s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	c, err := s.Checkpoint()
 	require.NoError(t, err)
@@ -194,7 +194,7 @@ func TestStreamIsRefused(t *testing.T) {
 	publish(t, s, event("live", "1", `{}`))
 	before := s.State()
 	refused := func(stream []byte, what string) error {
-		_, err := s.Receive(bytes.NewReader(stream))
+		_, err := s.Receive(t.Context(), bytes.NewReader(stream))
 		require.Error(t, err, what)
 		return err
 	}
@@ -256,12 +256,12 @@ func TestStreamOfHostileFiles(t *testing.T) {
 		"no stream":      []byte(strings.Repeat("x", 100)),
 		"empty":          nil,
 	} {
-		_, err := s.Receive(bytes.NewReader(b))
+		_, err := s.Receive(t.Context(), bytes.NewReader(b))
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, name)
 	}
 	newer := stream([2]string{"a", "x"})
 	newer[7]++
-	_, err := s.Receive(bytes.NewReader(newer))
+	_, err := s.Receive(t.Context(), bytes.NewReader(newer))
 	require.ErrorIs(t, err, ErrFormat)
 	onlyLive(t, s)
 }
@@ -285,7 +285,7 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 	to := openStore(t, vfs.NewMem())
 	receive := func() error {
 		r := c.Reader()
-		_, err := to.Receive(r)
+		_, err := to.Receive(t.Context(), r)
 		require.NoError(t, r.Close())
 		return err
 	}
@@ -367,7 +367,7 @@ func TestTheLastReaderRemovesAReplacedGeneration(t *testing.T) {
 	s := openStore(t, vfs.NewMem())
 	old, err := s.retain()
 	require.NoError(t, err)
-	incoming, err := s.Receive(bytes.NewReader(stream))
+	incoming, err := s.Receive(t.Context(), bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.NoError(t, s.Swap(incoming))
 	require.Zero(t, s.AllPurged(), "the old generation may have erased events")

@@ -159,7 +159,7 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 			from := roundTrip(t, s)
 			rewrite(from)
 			require.NoError(t, from.gen.db.Flush())
-			incoming, err := to.Receive(bytes.NewReader(streamOf(t, from)))
+			incoming, err := to.Receive(t.Context(), bytes.NewReader(streamOf(t, from)))
 			require.NoError(t, err)
 			require.NoError(t, to.Swap(incoming))
 			require.Equal(t, 1, shrunkBlocks(t, to))

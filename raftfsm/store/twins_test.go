@@ -119,7 +119,7 @@ func (w *twins) restore(t *rapid.T) {
 	w.snapshots = append(w.snapshots, streamOf(t, w.plain))
 	snapshot := rapid.IntRange(0, len(w.snapshots)-1).Draw(t, "snapshot")
 	for _, s := range w.both() {
-		incoming, err := s.Receive(bytes.NewReader(w.snapshots[snapshot]))
+		incoming, err := s.Receive(t.Context(), bytes.NewReader(w.snapshots[snapshot]))
 		require.NoError(t, err)
 		require.NoError(t, s.Swap(incoming))
 	}

@@ -67,10 +67,10 @@ func streamToVerify(t *testing.T, s *Store) *bytes.Reader {
 func requireRejectedEverywhere(t *testing.T, s *Store, fs vfs.FS, reason string) {
 	t.Helper()
 	stream := streamToVerify(t, s)
-	_, snapshotErr := s.Receive(stream)
-	_, backupErr := OpenArchive(stream, 0, stream.Size(), Options{})
+	_, snapshotErr := s.Receive(t.Context(), stream)
+	_, backupErr := OpenArchive(t.Context(), stream, 0, stream.Size(), Options{})
 	require.NoError(t, s.Close())
-	_, _, directoryErr := Verify(testDir, Options{FS: fs})
+	_, _, directoryErr := Verify(t.Context(), testDir, Options{FS: fs})
 	for _, err := range []error{snapshotErr, backupErr, directoryErr} {
 		require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		require.ErrorContains(t, err, reason)
@@ -154,9 +154,9 @@ func TestVerifyReportsEachStepAndCanEndThere(t *testing.T) {
 				}
 			})
 		}
-		_, _, directoryErr := VerifyContext(untilLast(), testDir, Options{FS: fs})
-		_, backupErr := OpenArchiveContext(untilLast(), stream, 0, stream.Size(), Options{})
-		_, snapshotErr := receiver.ReceiveContext(untilLast(), io.NewSectionReader(stream, 0, stream.Size()))
+		_, _, directoryErr := Verify(untilLast(), testDir, Options{FS: fs})
+		_, backupErr := OpenArchive(untilLast(), stream, 0, stream.Size(), Options{})
+		_, snapshotErr := receiver.Receive(untilLast(), io.NewSectionReader(stream, 0, stream.Size()))
 		for _, err := range []error{directoryErr, backupErr, snapshotErr} {
 			require.ErrorIs(t, err, context.Canceled, last)
 			require.NotErrorIs(t, err, oncelog.ErrCorrupt, last)
@@ -238,7 +238,7 @@ func BenchmarkVerify(b *testing.B) {
 			require.NoError(b, s.Close())
 			watch := g.stopwatch()
 			for b.Loop() {
-				_, _, err := Verify(dir, Options{})
+				_, _, err := Verify(b.Context(), dir, Options{})
 				require.NoError(b, err)
 				watch.events += size.events
 			}

@@ -128,7 +128,7 @@ func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 		stream := new(bytes.Buffer)
 		_, err = stream.ReadFrom(c.Reader())
 		require.NoError(t, err)
-		_, err = s.Receive(stream)
+		_, err = s.Receive(t.Context(), stream)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, name)
 		require.ErrorContains(t, err, "check the sender", "this node's disk isn't to blame")
 		require.NoError(t, c.Close())
@@ -156,7 +156,7 @@ func TestVerifyAReadOnlyDisk(t *testing.T) {
 	publish(t, s, event("a", "1", `{"n":1}`))
 	want := s.State()
 	require.NoError(t, s.Close())
-	got, _, err := Verify(s.dir, Options{FS: readOnlyDisk{disk}})
+	got, _, err := Verify(t.Context(), s.dir, Options{FS: readOnlyDisk{disk}})
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 }
@@ -238,7 +238,7 @@ func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 		require.NoError(t, b.Commit(pebble.NoSync))
 		require.NoError(t, s.Close())
 
-		got, meta, err := Verify(testDir, Options{FS: fs})
+		got, meta, err := Verify(t.Context(), testDir, Options{FS: fs})
 		if want == "" {
 			require.NoError(t, err)
 			require.Equal(t, state, got)
@@ -280,13 +280,13 @@ func TestVerifyOfflineLeavesARunningStoreAlone(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
 	require.NoError(t, err)
-	_, _, err = Verify(dir, Options{})
+	_, _, err = Verify(t.Context(), dir, Options{})
 	require.ErrorContains(t, err, "lock")
 	require.NoError(t, s.Close())
 }
 
 func TestVerifyOfflineMakesNothing(t *testing.T) {
 	t.Parallel()
-	_, _, err := Verify(t.TempDir()+"/none", Options{})
+	_, _, err := Verify(t.Context(), t.TempDir()+"/none", Options{})
 	require.Error(t, err)
 }

@@ -292,3 +292,5 @@ func (f countingFile) ReadAt(p []byte, at int64) (int, error) {
 	f.read.Add(int64(n))
 	return n, err
 }
+
+func (*agingNode) AwaitMembers(context.Context) []string { return nil }

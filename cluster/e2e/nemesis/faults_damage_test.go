@@ -290,7 +290,7 @@ func (m *nemesis) awaitVerdict(ctx context.Context, n *cluster.Node, advised int
 		return false, nil
 	}
 	// Damage that the node hasn't met yet would stop it during some later fault.
-	if _, err := node.Verify(n.Dir()); err != nil {
+	if _, err := node.Verify(ctx, n.Dir(), nil); err != nil {
 		m.note("the damaged %s runs, but fails verification: %v", n, err)
 		return false, nil
 	}

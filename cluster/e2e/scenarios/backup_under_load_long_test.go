@@ -75,7 +75,7 @@ func TestBackupUnderLoadBecomesANewCluster(t *testing.T) {
 	require.NoError(t, restored.Check(t.Context()))
 	require.NoError(t, restored.Stop(t.Context()))
 	for _, n := range restored.Nodes() {
-		_, err := node.Verify(n.Dir())
+		_, err := node.Verify(t.Context(), n.Dir(), nil)
 		require.NoError(t, err)
 	}
 }

@@ -112,7 +112,7 @@ func TestRetentionUnderLoad(t *testing.T) {
 	}
 	require.NoError(t, c.Stop(t.Context()))
 	for _, n := range c.Nodes() {
-		_, err := node.Verify(n.Dir())
+		_, err := node.Verify(t.Context(), n.Dir(), nil)
 		require.NoError(t, err)
 	}
 }

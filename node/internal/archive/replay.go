@@ -134,7 +134,7 @@ func (r *restore) load(ctx context.Context, full *file, s *store.Store) error {
 			r.Progress("loading the full backup", done, uint64(full.size))
 			return n, err
 		})
-		info, err := backup.LoadContext(store.OnProgress(ctx, r.Progress), s, bufio.NewReaderSize(counted, 64<<10))
+		info, err := backup.Load(store.OnProgress(ctx, r.Progress), s, bufio.NewReaderSize(counted, 64<<10))
 		if err != nil {
 			return err
 		}

@@ -53,11 +53,14 @@ func newTimedNode(t *testing.T, keep time.Duration) *timedNode {
 
 // start runs a service that only knows what the log contains.
 func (n *timedNode) start() {
-	operate := func(_ context.Context, o ...raftfsm.Operation) error {
-		n.commit(raftfsm.Batch{Operations: o})
-		return nil
+	cluster := &part.Funcs{
+		ProposeFunc: func(_ context.Context, o ...raftfsm.Operation) (uint64, error) {
+			n.commit(raftfsm.Batch{Operations: o})
+			return 0, nil
+		},
+		CatchUpFunc: func(context.Context) error { return nil },
+		KnowsFunc:   func(context.Context, raftfsm.Kind) error { return nil },
 	}
-	cluster := part.Operating(operate, func(context.Context) error { return nil }).(*part.Funcs)
 	n.Service = &Service{Store: n.Store, Node: n, Cluster: cluster, Clock: n.clock, AgreedTime: n.clock, Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup

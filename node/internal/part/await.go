@@ -14,7 +14,7 @@ const (
 	pause = 50 * time.Millisecond
 )
 
-// AwaitMembers implements [AwaitingCluster.AwaitMembers]. applied returns the index of the last entry
+// AwaitMembers implements [Cluster.AwaitMembers]. applied returns the index of the last entry
 // that this node has applied. view asks all nodes for their progress, and returns their last responses.
 func AwaitMembers(
 	ctx context.Context, c Cluster, applied func() uint64, view func(context.Context) (oncelog.Cluster, error),

@@ -16,9 +16,6 @@ import (
 
 // Cluster is the cluster as the parts of one node see it. The node implements it in node/cluster.go.
 // Its methods may be called from any goroutine, and those with a context limit how long they take.
-//
-// Cluster can't get new methods: packages consume, retention and tokens accept it from other programs,
-// which may have implemented it. Add them to [AwaitingCluster] instead.
 type Cluster interface {
 	// Propose has the cluster apply operations, either all or none, and returns their result, or 0 if
 	// they have none. It fails if another log has replaced this one.
@@ -29,15 +26,10 @@ type Cluster interface {
 	Knows(ctx context.Context, kind raftfsm.Kind) error
 	// Answers returns the last status that each node has reported. It sends no requests.
 	Answers() map[uuid.UUID]membership.Answer
-	Roster
-}
-
-// AwaitingCluster is a [Cluster] that can also wait for all its members.
-type AwaitingCluster interface {
-	Cluster
 	// AwaitMembers waits up to 3 s until all nodes have applied everything acknowledged before the call.
 	// It returns the names of the nodes that haven't. Without a quorum, it returns all nodes.
 	AwaitMembers(ctx context.Context) (pending []string)
+	Roster
 }
 
 // Roster lists the members of a cluster, and polls them. [membership.Cluster] implements it.

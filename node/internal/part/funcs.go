@@ -9,8 +9,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// Funcs is an [AwaitingCluster] whose methods call the function of the same name. Only the functions that
-// are called must be set. It serves tests, and programs that set the deprecated function fields of a part.
+// Funcs is a [Cluster] whose methods call the function of the same name. Only the functions that
+// are called must be set. It serves tests.
 type Funcs struct {
 	ProposeFunc      func(context.Context, ...raftfsm.Operation) (uint64, error)
 	CatchUpFunc      func(context.Context) error
@@ -43,19 +43,5 @@ func (f *Funcs) AskMembers(ctx context.Context) map[uuid.UUID]membership.Status 
 	return f.AskMembersFunc(ctx)
 }
 
-// AwaitMembers implements [AwaitingCluster].
+// AwaitMembers implements [Cluster].
 func (f *Funcs) AwaitMembers(ctx context.Context) []string { return f.AwaitMembersFunc(ctx) }
-
-// Operating returns the cluster for a part that only has functions to catch up, and to propose
-// operations without a result.
-func Operating(
-	operate func(context.Context, ...raftfsm.Operation) error, catchUp func(context.Context) error,
-) Cluster {
-	return &Funcs{
-		ProposeFunc: func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-			return 0, operate(ctx, operations...)
-		},
-		CatchUpFunc: catchUp,
-		KnowsFunc:   func(context.Context, raftfsm.Kind) error { return nil }, // the leader still checks
-	}
-}

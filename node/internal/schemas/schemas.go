@@ -24,7 +24,7 @@ import (
 
 // Registry has the schemas that this node has applied. Its methods may be called from any goroutine.
 type Registry struct {
-	Cluster part.AwaitingCluster
+	Cluster part.Cluster
 	Store   Store
 	// Incomplete is set while a node that started empty hasn't caught up once. The cluster may have
 	// schemas that the node hasn't copied yet.

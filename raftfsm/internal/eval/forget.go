@@ -60,25 +60,3 @@ func Doubt(text string) string {
 	}
 	return ""
 }
-
-// FirstTexts returns the texts that conditions give for the meter's first fields, to forget the rows of
-// the groups that begin with them. The error is an [*Error] unless they give exactly one text for each of
-// one or more first fields, and none for the others.
-//
-// Deprecated: Use [MeterPlan.SelectToForget], which accepts any of the fields.
-func (m *MeterPlan) FirstTexts(where []string) (first []string, err error) {
-	s, err := m.SelectToForget(where)
-	if err != nil {
-		return nil, err
-	}
-	rest := s.written
-	for ; len(rest) > 0 && len(rest[0]) == 1; rest = rest[1:] {
-		first = append(first, rest[0][0])
-	}
-	if len(slices.Concat(rest...)) > 0 {
-		detail := fmt.Sprintf("give exactly one value for each of the meter's first fields (%s), as in %s=VALUE",
-			strings.Join(m.by, ", "), m.by[0])
-		return nil, &Error{"where", "", detail}
-	}
-	return first, nil
-}

@@ -87,7 +87,7 @@ type DirectoryReport struct {
 
 func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) error {
 	cli.SetGCPercent(cli.LoadGCPercent) // the heap is a few MiB, and each table block becomes garbage
-	v, err := node.VerifyContext(ctx, o.dataDir, cli.ReportLongSteps(c))
+	v, err := node.Verify(ctx, o.dataDir, cli.ReportLongSteps(c))
 	if err != nil {
 		return err
 	}

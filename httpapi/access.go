@@ -138,8 +138,8 @@ func (s *Server) lookUp(r *http.Request) (*access.Grant, error) {
 	if g := a.grant(token); g != nil {
 		return g, nil
 	}
-	if g := s.backend.Expired(token); g != nil {
-		return g, expiryError(s.backend, g)
+	if g := s.cfg.Access.Tokens.Expired(token); g != nil {
+		return g, expiryError(s.log, g)
 	}
 	return nil, errUnknownToken
 }

@@ -42,12 +42,8 @@ func secured(t *testing.T, log httpapi.Log, change func(*httpapi.Config)) (addr 
 		},
 	}
 	cfg.Consumers, _ = log.(httpapi.Consumers)
-	cfg.Schemas, _ = log.(httpapi.Schemas)
-	cfg.Eraser, _ = log.(httpapi.Eraser)
 	cfg.OnBackupReport = func(bool) error { return nil }
 	cfg.OnExportReport = func(string, bool) error { return nil }
-	cfg.Meters, _ = log.(httpapi.Meters)
-	cfg.Holds, _ = log.(httpapi.Holds)
 	if change != nil {
 		change(&cfg)
 	}

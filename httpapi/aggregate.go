@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -10,29 +9,21 @@ import (
 )
 
 // Aggregate returns what GET /aggregate would, for a program that runs the server itself. Only ctx
-// limits the scan. The Log must be a [Scanner].
+// limits the scan.
 func (s *Server) Aggregate(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
-	if s.scanner == nil {
-		return oncelog.Totals{}, errNoScanner
-	}
 	log := scannedLog{s, a.Allowed}
 	limitToGrant(ctx, &a.Query)
 	return pin.Aggregate(ctx, log, a, c)
 }
 
-var errNoScanner = fmt.Errorf("%w: this server's log can't aggregate", oncelog.ErrNotFound)
-
 // scan computes the totals of the topics that the grant in ctx allows.
 func (s *Server) scan(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency, use pin.UseTotals) error {
-	if s.scanner == nil {
-		return errNoScanner
-	}
 	log := scannedLog{s, a.Allowed}
 	limitToGrant(ctx, &a.Query)
 	return pin.Scan(ctx, log, a, c, use)
 }
 
-// scannedLog implements [pin.Log] with a server whose Log is a [Scanner].
+// scannedLog implements [pin.Log] with a server.
 type scannedLog struct {
 	s *Server
 	// asked has the request's own patterns of topics. Those of its token aren't its mistake.
@@ -58,5 +49,5 @@ func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog
 }
 
 func (l scannedLog) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
-	return l.s.scanner.Scan(ctx, a, use)
+	return l.s.log.Scan(ctx, a, use)
 }

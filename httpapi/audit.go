@@ -16,7 +16,7 @@ import (
 // changed, or "". Only the line gets attrs.
 func (s *Server) auditChange(r *http.Request, action, subject string, attrs ...any) {
 	s.audit(r).Info(action, attrs...) //nolint:sloglint // each caller passes a constant
-	s.backend.NoteChange(oncelog.AuditedChange{By: senderOf(r), From: hostOf(r.RemoteAddr), Action: action, Subject: subject})
+	s.log.NoteChange(oncelog.AuditedChange{By: senderOf(r), From: hostOf(r.RemoteAddr), Action: action, Subject: subject})
 }
 
 // auditIfUnknown records an attempt whose error leaves its outcome unknown. The change may still take effect, and a retry
@@ -35,7 +35,7 @@ func (s *Server) listChanges(w http.ResponseWriter, r *http.Request) error {
 	if _, err := newParams(r); err != nil {
 		return err
 	}
-	return answerWith(s, w, r, s.backend.Audit, wire.AppendAudit)
+	return answerWith(s, w, r, s.log.Audit, wire.AppendAudit)
 }
 
 // audit returns the logger for what the sender of a request has done. Call it directly only for routine work, such

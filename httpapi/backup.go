@@ -38,7 +38,7 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) (err error) {
 	var content io.ReadCloser
 	var size int64
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
-		content, size, err = s.cfg.Log.Backup(ctx, c)
+		content, size, err = s.log.Backup(ctx, c)
 		return err
 	})
 	if err != nil {

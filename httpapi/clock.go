@@ -8,7 +8,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// timekeeper is a [Log] that compares this machine's clock with the other nodes'.
+// timekeeper compares this machine's clock with the other nodes'.
 type timekeeper interface {
 	// Now returns the machine's time, unless most nodes have another. isSure is false while no majority agrees.
 	Now() (now time.Time, isSure bool)
@@ -19,7 +19,7 @@ func (s *Server) now() time.Time {
 	if s.cfg.TestClock != nil {
 		return s.cfg.TestClock.Now()
 	}
-	now, _ := s.backend.Now()
+	now, _ := s.log.Now()
 	return now
 }
 

@@ -100,7 +100,7 @@ var payloadSeed = maphash.MakeSeed()
 // hasCloudEvent reports whether the event with an id is a CloudEvent whose normal form has the
 // given hash. It returns false if retention has removed the event.
 func (s *Server) hasCloudEvent(ctx context.Context, id, hash uint64, c oncelog.Consistency) (bool, error) {
-	for record, err := range s.cfg.Log.Events(ctx, oncelog.Query{After: id - 1, Before: id + 1, Limit: 1}, c) {
+	for record, err := range s.log.Events(ctx, oncelog.Query{After: id - 1, Before: id + 1, Limit: 1}, c) {
 		err = asUnavailable(err)
 		if errors.Is(err, oncelog.ErrUnavailable) {
 			// On its own, ErrUnavailable would tell the sender that no event of the request is

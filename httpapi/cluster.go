@@ -19,7 +19,7 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 		return s.watchCluster(w, r)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Cluster, error) {
-		cluster, err := s.cfg.Log.Cluster(ctx)
+		cluster, err := s.log.Cluster(ctx)
 		return &cluster, err
 	}, wire.AppendCluster)
 }
@@ -31,7 +31,7 @@ func (s *Server) transferLeadership(w http.ResponseWriter, r *http.Request) erro
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (string, error) {
-		leader, err := s.cfg.Log.TransferLeadership(ctx, to)
+		leader, err := s.log.TransferLeadership(ctx, to)
 		s.auditIfUnknown(r, err, "leadership transferred", to)
 		if err == nil {
 			s.auditChange(r, "leadership transferred", leader, "to", leader)
@@ -50,7 +50,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Departure, error) {
-		departed, err := s.cfg.Log.Leave(ctx, request.Node, request.Force)
+		departed, err := s.log.Leave(ctx, request.Node, request.Force)
 		s.auditIfUnknown(r, err, "node removed", request.Node)
 		if err == nil {
 			s.auditChange(r, "node removed", departed.Name, "node", departed.Name, "id", departed.ID, "force", request.Force)
@@ -79,7 +79,7 @@ func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 	out := s.newStreamWriter(w, r, streamType)
 	out.peer.start(r.Context(), cancel)
 
-	past, frames := s.cfg.Log.Watch(ctx)
+	past, frames := s.log.Watch(ctx)
 	err := out.sendEvent("history", func(dst []byte) ([]byte, error) { return wire.AppendHistory(dst, &past) })
 	if err != nil || r.Method == http.MethodHead {
 		return err

@@ -21,14 +21,6 @@ type Config struct {
 	Log Log
 	// Consumers manages the durable consumers. Without it, the API has no paths for them.
 	Consumers Consumers
-	// Schemas manages the schemas of topics, and Eraser erases events. Without one of them, the API
-	// has no path for it.
-	Schemas Schemas
-	Eraser  Eraser
-	// Meters manages the meters. Without it, the API has no paths for them.
-	Meters Meters
-	// Holds places and releases holds. Without it, the API has no paths for them.
-	Holds Holds
 	// Lineage returns the logs that this one continues, from the oldest to the latest, and then
 	// this log itself. linked reports whether all nodes support the parameter log of GET /events.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.

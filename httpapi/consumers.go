@@ -15,13 +15,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// consumerDefiner is [Consumers] that a token with the right define can use.
-type consumerDefiner interface {
-	// DefineConsumer is PutConsumer, but returns an [oncelog.ErrUnauthorized] instead of changing which
-	// events an existing consumer gets.
-	DefineConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (oncelog.Consumer, bool, error)
-}
-
 // ofConsumer returns a handler that calls h if the sender may use all topics of the consumer.
 func (s *Server) ofConsumer(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
@@ -148,7 +141,7 @@ func (s *Server) putConsumerAs(
 	if g == nil || g.May(access.Consume) {
 		return s.cfg.Consumers.PutConsumer(ctx, name, settings)
 	}
-	c, created, err := s.backend.DefineConsumer(ctx, name, settings)
+	c, created, err := s.cfg.Consumers.DefineConsumer(ctx, name, settings)
 	if errors.Is(err, oncelog.ErrUnauthorized) {
 		err = newProblem(http.StatusForbidden, codeForbidden,
 			"%s, so it can't change the topics, source or conditions of the consumer %q, which could skip events",
@@ -228,7 +221,7 @@ func (s *Server) claim(w http.ResponseWriter, r *http.Request) error {
 	}
 	if g := grantOf(r.Context()); g != nil {
 		if g.Denied() {
-			return expiryError(s.backend, g)
+			return expiryError(s.log, g)
 		}
 		// The consumer may have been given more topics since they were checked.
 		if slices.ContainsFunc(claimed.Events, func(e oncelog.Delivery) bool { return !g.MayUse(e.Topic) }) {

@@ -71,14 +71,14 @@ func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a once
 	ctx, cancel := context.WithTimeout(ctx, selectionTime)
 	defer cancel()
 	var newest uint64
-	for r, err := range s.cfg.Log.Events(ctx, oncelog.Query{Allowed: c.Topics, Order: oncelog.ByIDDescending, Limit: 1}, oncelog.Stale) {
+	for r, err := range s.log.Events(ctx, oncelog.Query{Allowed: c.Topics, Order: oncelog.ByIDDescending, Limit: 1}, oncelog.Stale) {
 		if err != nil {
 			return nil, false
 		}
 		newest = r.ID
 	}
 	recent := max(newest, selectionReach) - selectionReach
-	log := &selectedLog{log: s.cfg.Log, consumer: c, after: recent, before: newest + 1}
+	log := &selectedLog{log: s.log, consumer: c, after: recent, before: newest + 1}
 	warnings := query.Review(ctx, log, a, nil)
 	// A consumer that is far behind may only select old events.
 	if !log.hasEvents && c.Done < recent {

@@ -14,13 +14,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi"
 )
 
-// neverScanned completes a [httpapi.Reviewer]. Its methods are one level deeper than those of fakeLog, which therefore win.
-type neverScanned struct{ httpapi.Scanner }
-
 // searchedLog counts the searches for disputes.
 type searchedLog struct {
 	*fakeLog
-	neverScanned
 	searches int
 }
 

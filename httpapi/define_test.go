@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/httpapi"
 )
 
 // A token with the right define must not be able to remove data, or to make a consumer skip events. Add each new
@@ -106,16 +104,4 @@ func TestEachRouteIsDecidedForDefine(t *testing.T) {
 		}
 	}
 	require.Empty(t, decisions, "these routes don't exist")
-}
-
-func TestDefineCannotChangeTheConsumersOfAnEarlierBackend(t *testing.T) {
-	t.Parallel()
-	type basicConsumers = httpapi.Consumers
-	log := new(fakeLog)
-	addr, lines, trusted := secured(t, log, func(c *httpapi.Config) { c.Consumers = struct{ basicConsumers }{log} })
-	s := &tokenServer{t, "https://" + addr, lines, trusted}
-	_, token := s.create(`{"name":"ci","can":["define"]}`)
-	status, text := s.do("PUT", "/consumers/mailer", token, "")
-	require.Equal(t, http.StatusForbidden, status)
-	require.Contains(t, text, "needs the right consume")
 }

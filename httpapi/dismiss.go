@@ -8,12 +8,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// Dismisser is a [Log] that reports [oncelog.Cluster.LostChanges].
-type Dismisser interface {
-	// Dismiss stops reporting the changes with these ids, and returns those that remain.
-	Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error)
-}
-
 // dismiss handles POST /cluster/dismiss.
 func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 	if err := requireContentType(r); err != nil {
@@ -24,7 +18,7 @@ func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.LostChange, error) {
-		left, err := s.backend.Dismiss(ctx, ids)
+		left, err := s.log.Dismiss(ctx, ids)
 		s.auditIfUnknown(r, err, "lost changes dismissed", "")
 		if err == nil {
 			s.auditChange(r, "lost changes dismissed", "", "changes", ids)

@@ -9,8 +9,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// Eraser erases events. Its methods return an [oncelog.ErrNotReady] while a node of the cluster
-// doesn't support that.
+// Eraser erases events.
 type Eraser interface {
 	// Erase erases events for the token named by, which is "" without a token. It erases nothing and
 	// returns an [oncelog.CursorAheadError] if the request names another log, or a position beyond the
@@ -19,6 +18,8 @@ type Eraser interface {
 	Erasures(ctx context.Context) (oncelog.Erasures, error)
 	// IsErased reports whether this node has applied the erasure of an event. It never waits.
 	IsErased(id uint64) bool
+	// ErasedPosition returns the position of an erased event, or an [oncelog.ErrNotFound].
+	ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error)
 }
 
 // erasures handles GET /erasures.
@@ -26,13 +27,7 @@ func (s *Server) erasures(w http.ResponseWriter, r *http.Request) error {
 	if _, err := newParams(r); err != nil {
 		return err
 	}
-	return answerWith(s, w, r, s.cfg.Eraser.Erasures, wire.AppendErasures)
-}
-
-// erasureFinder is an [Eraser] that can look up keys.
-type erasureFinder interface {
-	// ErasedPosition returns the position of an erased event, or an [oncelog.ErrNotFound].
-	ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error)
+	return answerWith(s, w, r, s.log.Erasures, wire.AppendErasures)
 }
 
 // erasedPosition handles GET /erasures/position.
@@ -45,7 +40,7 @@ func (s *Server) erasedPosition(w http.ResponseWriter, r *http.Request) error {
 	if key.Topic == "" || key.EventID == "" {
 		return badRequest("the parameters topic and event_id are required")
 	}
-	find := func(ctx context.Context) (uint64, error) { return s.backend.ErasedPosition(ctx, key) }
+	find := func(ctx context.Context) (uint64, error) { return s.log.ErasedPosition(ctx, key) }
 	encode := func(dst []byte, id uint64) ([]byte, error) { return fmt.Appendf(dst, `{"id":%d}`, id), nil }
 	return answerWith(s, w, r, find, encode)
 }
@@ -64,7 +59,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
-		erased, err := s.cfg.Eraser.Erase(ctx, e, tokenName(r))
+		erased, err := s.log.Erase(ctx, e, tokenName(r))
 		s.auditIfUnknown(r, err, "events erased", "")
 		if err == nil {
 			s.auditChange(r, "events erased", "",

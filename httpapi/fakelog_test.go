@@ -23,6 +23,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/internal/testkit/apitest"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -33,6 +34,7 @@ func TestMain(m *testing.M) {
 
 // fakeLog is a log in memory. A test can replace its results.
 type fakeLog struct {
+	apitest.Log
 	mu         sync.Mutex
 	records    []oncelog.Record
 	ids        map[oncelog.Key]uint64
@@ -108,6 +110,10 @@ func (l *fakeLog) add(e *oncelog.Event) oncelog.Receipt {
 		l.added = nil
 	}
 	return oncelog.Receipt{Key: e.Key(), Status: oncelog.Stored, ID: id}
+}
+
+func (l *fakeLog) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	return l.Publish(ctx, events)
 }
 
 func (l *fakeLog) Enqueue(ctx context.Context, events []oncelog.Event) error {
@@ -300,6 +306,27 @@ func (l *fakeLog) Leave(_ context.Context, node string, force bool) (oncelog.Dep
 	return oncelog.Departure{Name: node, ID: "id", Voters: 3, FailureTolerance: 1}, l.operateErr
 }
 
+// The fake log refuses these calls. Package node tests what they do.
+
+func (*fakeLog) Unfence(context.Context, bool) (oncelog.Unfenced, error) {
+	return oncelog.Unfenced{}, oncelog.ErrRefused
+}
+
+func (*fakeLog) Dismiss(context.Context, []string) ([]oncelog.LostChange, error) {
+	return nil, oncelog.ErrRefused
+}
+
+func (*fakeLog) Audit(context.Context) (oncelog.Audit, error) {
+	return oncelog.Audit{}, oncelog.ErrRefused
+}
+
+func (*fakeLog) RemoveThresholds(context.Context, string) error { return oncelog.ErrRefused }
+
+// Scan finds nothing. A fakeScanner computes totals.
+func (*fakeLog) Scan(_ context.Context, _ oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error {
+	return use(oncelog.Totals{}, slices.Values([]oncelog.Row(nil)))
+}
+
 // fill stores n events and returns the log.
 func (l *fakeLog) fill(n int, payload string) *fakeLog {
 	for i := range n {
@@ -347,7 +374,7 @@ func listen(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) (*httpa
 
 func newServer(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) *httpapi.Server {
 	t.Helper()
-	cfg := httpapi.Config{Log: log, Consumers: log, Schemas: log, Eraser: log, Meters: log, Holds: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
+	cfg := httpapi.Config{Log: log, Consumers: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
 	for _, f := range change {
 		f(&cfg)
 	}

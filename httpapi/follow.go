@@ -216,7 +216,7 @@ func (l *liveStream) confirm(ctx context.Context) (newest uint64, err error) {
 func (l *liveStream) await(ctx context.Context) uint64 {
 	sleep, cancel := context.WithTimeout(ctx, heartbeat-time.Since(l.sent))
 	defer cancel()
-	last, err := l.server.cfg.Log.Await(sleep, l.query, l.query.After)
+	last, err := l.server.log.Await(sleep, l.query, l.query.After)
 	if err != nil {
 		l.abort(ctx, err)
 	}
@@ -254,7 +254,7 @@ func (l *liveStream) sendUpTo(ctx context.Context, last uint64) (more bool, err 
 		last = min(last, l.query.Before-1)
 	}
 	// Once the stream has caught up, it begins a new read. Otherwise, it would wait behind large totals for all its life.
-	ctx = l.server.asOneRead(ctx)
+	ctx = l.server.log.AsOneRead(ctx)
 	for ctx.Err() == nil && l.left > 0 && last > l.query.After {
 		if time.Since(l.confirmed) >= confirmedFor {
 			if _, err := l.confirm(ctx); errors.Is(err, oncelog.ErrUnavailable) {
@@ -296,7 +296,7 @@ func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 		search, cancel = context.WithTimeout(ctx, attendInterval)
 	}
 	defer cancel()
-	for record, err := range l.server.cfg.Log.Events(search, q, oncelog.Stale) {
+	for record, err := range l.server.log.Events(search, q, oncelog.Stale) {
 		if reached, late := reachedBy(err); late {
 			last = min(last, reached.ID)
 			break

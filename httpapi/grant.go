@@ -32,11 +32,7 @@ func grantOf(ctx context.Context) *access.Grant {
 
 // grantedLog is a [Log] that only shows and accepts what the grant in the context allows. All
 // handlers use it, so none can forget to check.
-type grantedLog struct {
-	Log
-	settlements settlementFinder
-	clock       timekeeper
-}
+type grantedLog struct{ Log }
 
 // Publish implements [Publisher].
 func (l grantedLog) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {

@@ -45,7 +45,7 @@ func readJSON[T any](
 		return doc, err
 	}
 	if g := grantOf(r.Context()); g != nil && g.Denied() {
-		return doc, expiryError(s.backend, g) // a body may take an hour to arrive
+		return doc, expiryError(s.log, g) // a body may take an hour to arrive
 	}
 	return decode(&in.decoder, in.body)
 }

@@ -23,7 +23,7 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) error {
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	err := errStopping
 	if !s.draining.Load() {
-		err = s.withTimeout(r, s.cfg.Log.Ready)
+		err = s.withTimeout(r, s.log.Ready)
 	}
 	if err != nil && !s.maySeeReasons(r) {
 		err = errNotReady

@@ -16,17 +16,22 @@ import (
 // Holds places and releases holds. The [Log] ends a hold when it publishes the hold's event.
 type Holds interface {
 	// PlaceHolds decides holds in order, and returns a result for each. Its errors are those of
-	// [Publisher.Publish], and an [oncelog.ErrNotReady] while a node doesn't support holds.
+	// [Publisher.Publish].
 	PlaceHolds(ctx context.Context, holds []oncelog.Hold) ([]wire.HoldResult, error)
 	// Release succeeds even if the holder has no hold with this key.
 	Release(ctx context.Context, key oncelog.Key, holder string) error
+	// NeededFields returns the fields of a payload that a meter needs.
+	NeededFields(meter string) []string
+	// FindSettlements returns a receipt for each event, without publishing any. Its status is
+	// [oncelog.Stored] if the event would end an open hold, [oncelog.Duplicate] if it may be the retry of such
+	// an event, and otherwise zero. If the log has never granted a hold, there are no receipts.
+	FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
+	// HasOpenHolds reports whether any settlement is still to come.
+	HasOpenHolds() bool
 }
 
-// holdRoutes returns the routes for holds, if the server has any.
+// holdRoutes returns the routes for holds.
 func (s *Server) holdRoutes() []route {
-	if s.cfg.Holds == nil {
-		return nil
-	}
 	publish := need{right: access.Publish}
 	return []route{
 		{"/holds", publish, map[string]handler{"POST": s.hold, "DELETE": s.release}},
@@ -71,12 +76,6 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// fieldFinder is [Holds] that knows the meters.
-type fieldFinder interface {
-	// NeededFields returns the fields of a payload that a meter needs.
-	NeededFields(meter string) []string
-}
-
 // neededFields returns a function that lists the fields that a grant's meters need, so that a client can
 // check its settlement without the right to read meters. The function looks up each meter once.
 func (s *Server) neededFields() func(*oncelog.HoldReceipt) []string {
@@ -84,7 +83,7 @@ func (s *Server) neededFields() func(*oncelog.HoldReceipt) []string {
 	return func(g *oncelog.HoldReceipt) (fields []string) {
 		for meter := range g.Left.All() {
 			if _, ok := known[meter]; !ok {
-				known[meter] = s.backend.NeededFields(meter)
+				known[meter] = s.log.NeededFields(meter)
 			}
 			fields = append(fields, known[meter]...)
 		}
@@ -117,8 +116,8 @@ func (s *Server) placeHolds(
 	}
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
-	err = admitted(ctx, s.backend, wire.EventsOf(holds), func() error {
-		results, err = s.cfg.Holds.PlaceHolds(ctx, holds)
+	err = admitted(ctx, s.log, wire.EventsOf(holds), func() error {
+		results, err = s.log.PlaceHolds(ctx, holds)
 		return asUnknown(err)
 	})
 	for i := range results {
@@ -147,7 +146,7 @@ func (s *Server) release(w http.ResponseWriter, r *http.Request) error {
 	if g := grantOf(r.Context()); g != nil && !g.MayUse(key.Topic) {
 		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not publish to %q", g.Name, key.Topic)
 	}
-	err = s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Holds.Release(ctx, key, holder)) })
+	err = s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.log.Release(ctx, key, holder)) })
 	if err != nil {
 		return err
 	}

@@ -9,12 +9,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// keyExpirer is a [Log] whose keys can expire.
-type keyExpirer interface {
-	KeepKeys(ctx context.Context, topic string) (time.Duration, error)
-	FutureDates(ctx context.Context, topics oncelog.TopicPatterns) (map[string]time.Time, error)
-}
-
 // keepKeys handles GET /retention/keys. A publisher can't read the rules, but must know for how long it may retry.
 func (s *Server) keepKeys(w http.ResponseWriter, r *http.Request) error {
 	topic, err := onlyTopic(r)
@@ -25,7 +19,7 @@ func (s *Server) keepKeys(w http.ResponseWriter, r *http.Request) error {
 		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not publish to %q", g.Name, topic)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (time.Duration, error) {
-		return s.backend.KeepKeys(ctx, topic)
+		return s.log.KeepKeys(ctx, topic)
 	}, wire.AppendKeepKeys)
 }
 
@@ -36,7 +30,7 @@ func (s *Server) futureDates(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (map[string]time.Time, error) {
-		return s.backend.FutureDates(ctx, oncelog.TopicPatterns{topic})
+		return s.log.FutureDates(ctx, oncelog.TopicPatterns{topic})
 	}, wire.AppendFutureDates)
 }
 

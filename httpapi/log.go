@@ -9,13 +9,24 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// Log is the log that a [Server] serves. All methods must be safe for concurrent use, and must
-// return soon after their context ends. Their errors should wrap the errors of package oncelog. Any
-// other error is sent as an internal error with an unknown outcome.
+// Log is everything that a [Server] needs from its node. Only package node implements it, and any release can add methods.
+//
+// All methods are safe for concurrent use, and return soon after their context ends. Their errors wrap the errors of
+// package oncelog. Any other error is sent as an internal error with an unknown outcome.
 type Log interface {
 	Publisher
 	Reader
 	Operator
+	Schemas
+	Eraser
+	Meters
+	Holds
+	timekeeper
+	recorder
+	// IsLeader reports whether this node is the leader, as far as it knows. It never waits.
+	IsLeader() bool
+	// IsSlow reports whether another node would respond much sooner. It never waits.
+	IsSlow() bool
 }
 
 // Publisher stores valid events.
@@ -35,19 +46,21 @@ type Publisher interface {
 	Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
 	// Enqueue returns once the events are in the node's memory. They can still be lost.
 	Enqueue(ctx context.Context, events []oncelog.Event) error
-}
-
-// WebhookPublisher is an optional interface of a [Log]. Without it, webhooks go to Publish.
-type WebhookPublisher interface {
-	// PublishWebhook is like [Publisher.Publish], for an event from an inbox. It must not enforce
+	// PublishWebhook is like Publish, for an event from an inbox. It doesn't enforce
 	// schemas, because the sender can't fix the payload, and often doesn't retry.
 	PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
+	// Continued returns the context for publishing more events of a request whose first events are stored. An overload
+	// doesn't turn them away, because their sender would have to start over.
+	Continued(ctx context.Context) context.Context
+	// RefundAs makes a valid refund. If mayRead returns an error for an affected meter, it fails with that error.
+	RefundAs(ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error) (oncelog.RefundReceipt, error)
 }
 
 // Reader reads stored events.
 type Reader interface {
 	// Events returns the records that match q, in its order. An error ends the sequence. A record
-	// is valid until the next one is yielded.
+	// is valid until the next one is yielded. If a query with conditions or searches reaches its
+	// deadline, the error is an [*oncelog.UnfinishedError].
 	Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error]
 	// Await waits until q may select an event with an id above after, or until ctx ends, which
 	// isn't an error. It then returns the id of the newest event. A stale read returns all events
@@ -55,6 +68,21 @@ type Reader interface {
 	Await(ctx context.Context, q oncelog.Query, after uint64) (last uint64, err error)
 	// Stats returns the log's statistics.
 	Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error)
+	// Scan computes the totals of the events that this node has, without waiting for a quorum, and
+	// calls use with them. It returns the error of use. The rows are not in totals.Rows: use can read
+	// them from rows until it returns, and each row is valid until the next one is yielded. So a
+	// large result exists only once, and counts toward the memory limit until it has been sent.
+	//
+	// The server has validated a, and has set a.Before to at most the position after the newest
+	// event. It also checks a.Log and a.Expect, and sets the totals' Log, Through and Permalink.
+	Scan(ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error
+	// Review returns the warnings from comparing a query with the events that this node has.
+	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
+	// AsOneRead returns the context for a read that searches in several calls of Events, one at a time. The node then
+	// knows that the read is large, even if each call is small.
+	AsOneRead(ctx context.Context) context.Context
+	// Epoch returns a text that changes with the log's id, and with each erasure that this node has applied.
+	Epoch() string
 }
 
 // Operator manages the cluster.
@@ -86,12 +114,22 @@ type Operator interface {
 	// RemoveRetention removes the retention rule of a topic. It returns an [oncelog.ErrNotFound] if
 	// there is none.
 	RemoveRetention(ctx context.Context, topic string) error
+	// RetentionCutoff returns the position of the first event that a rule with this age would keep now.
+	RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error)
+	// KeepKeys returns how long the keys of a topic are kept, or 0 if they never expire.
+	KeepKeys(ctx context.Context, topic string) (time.Duration, error)
+	// FutureDates returns the topics whose keys a first rule with keep-keys couldn't let expire in time.
+	FutureDates(ctx context.Context, topics oncelog.TopicPatterns) (map[string]time.Time, error)
+	// Unfence lets a fenced log continue after all. Without force, it returns an [oncelog.ErrRefused]
+	// while the other log is accepting events.
+	Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error)
+	// Dismiss stops reporting the lost changes with these ids, and returns those that remain.
+	Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error)
 }
 
 // Consumers manages the durable consumers of the cluster. It returns errors of package oncelog: an
-// [oncelog.ErrNotFound] if the consumer doesn't exist, an [oncelog.ErrNotReady] while a node of the
-// cluster doesn't support consumers, and an [oncelog.ValidationError] with pointers into the
-// request's body.
+// [oncelog.ErrNotFound] if the consumer doesn't exist, and an [oncelog.ValidationError] with pointers into
+// the request's body.
 type Consumers interface {
 	// ConsumerSettings returns the settings of a consumer. It waits only if this node doesn't know
 	// the consumer.
@@ -116,4 +154,7 @@ type Consumers interface {
 	// DeadLetters returns up to limit dead letters with ids above after, sorted by id.
 	DeadLetters(ctx context.Context, name string, after uint64, limit int) ([]oncelog.DeadLetter, error)
 	RemoveDeadLetter(ctx context.Context, name string, id uint64) error
+	// DefineConsumer is PutConsumer, but returns an [oncelog.ErrUnauthorized] instead of changing which
+	// events an existing consumer gets.
+	DefineConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (oncelog.Consumer, bool, error)
 }

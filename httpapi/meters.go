@@ -18,7 +18,7 @@ import (
 // Meters manages the meters of a cluster. The [Log] applies the limits of events.
 //
 // The error is an [oncelog.ErrNotFound] if a meter doesn't exist, and an [oncelog.ErrNotReady] while a
-// node of the cluster doesn't support meters, or while a meter whose rows are needed isn't ready.
+// meter whose rows are needed isn't ready.
 type Meters interface {
 	// CreateMeter returns an [oncelog.ErrFixed] if the meter exists with another definition.
 	CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error)
@@ -32,25 +32,30 @@ type Meters interface {
 		plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
 		use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
 	) error
-	ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error)
 	RemoveMeter(ctx context.Context, name string) error
-}
-
-// forgetter is [Meters] that can list a request to forget rows among the erasures.
-type forgetter interface {
+	// Forget removes rows, and lists that among the erasures of the token named by.
 	Forget(ctx context.Context, f oncelog.Forgetting, by string) (oncelog.Forgotten, error)
-}
-
-// keepSetter is [Meters] whose rows can expire.
-type keepSetter interface {
 	SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error)
+	// ApplyMeterChange also reports whether the change has had an effect.
+	ApplyMeterChange(ctx context.Context, name string, c oncelog.MeterChange) (_ oncelog.MeterStatus, hasEffect bool, _ error)
+	SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
+	RemoveThresholds(ctx context.Context, name string) error
+	SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
+	// ReadStatement and ReadHistory work like ReadMeter.
+	ReadStatement(
+		ctx context.Context, name string, c oncelog.Consistency,
+		plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
+		use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
+	) error
+	ReadHistory(
+		ctx context.Context, name string, c oncelog.Consistency,
+		plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
+		use func(oncelog.BalanceHistory) error,
+	) error
 }
 
-// meterRoutes returns the routes for meters, if the server has any.
+// meterRoutes returns the routes for meters.
 func (s *Server) meterRoutes() []route {
-	if s.cfg.Meters == nil {
-		return nil
-	}
 	type methods = map[string]handler
 	read := need{right: access.Read}
 	return []route{
@@ -84,7 +89,7 @@ func (s *Server) meters(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.MeterStatus, error) {
-		all, err := s.cfg.Meters.Meters(ctx, c)
+		all, err := s.log.Meters(ctx, c)
 		return slices.DeleteFunc(all, func(m oncelog.MeterStatus) bool { return mayRead(r, &m.Meter) != nil }), err
 	}, wire.AppendMeters)
 }
@@ -96,7 +101,7 @@ func (s *Server) meter(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
-		m, err := s.cfg.Meters.Meter(ctx, r.PathValue("name"), c)
+		m, err := s.log.Meter(ctx, r.PathValue("name"), c)
 		if err != nil {
 			return &m, err
 		}
@@ -117,7 +122,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	var status oncelog.MeterStatus
 	var created bool
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
-		status, created, err = s.cfg.Meters.CreateMeter(ctx, m)
+		status, created, err = s.log.CreateMeter(ctx, m)
 		s.auditIfUnknown(r, err, "meter created", m.Name)
 		return asUnknown(err)
 	})
@@ -145,7 +150,7 @@ func (s *Server) setMeterKeep(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
-		m, err := s.backend.SetMeterKeep(ctx, r.PathValue("name"), keep)
+		m, err := s.log.SetMeterKeep(ctx, r.PathValue("name"), keep)
 		s.auditIfUnknown(r, err, "keep of a meter set", r.PathValue("name"))
 		if err == nil {
 			s.auditChange(r, "keep of a meter set", m.Name, "meter", m.Name, "keep", keep)
@@ -161,7 +166,7 @@ func (s *Server) removeMeter(w http.ResponseWriter, r *http.Request) error {
 		return badRequest("removing a meter takes no parameters; to remove some rows, use DELETE /meters/{name}/totals")
 	}
 	name := r.PathValue("name")
-	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Meters.RemoveMeter(ctx, name)) })
+	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.log.RemoveMeter(ctx, name)) })
 	s.auditIfUnknown(r, err, "meter removed", name)
 	if err != nil {
 		return err
@@ -182,7 +187,7 @@ func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
 		return badRequest("the parameter reason %s", invalid.Fields[0].Detail)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
-		forgotten, err := s.backend.Forget(ctx, f, tokenName(r))
+		forgotten, err := s.log.Forget(ctx, f, tokenName(r))
 		s.auditIfUnknown(r, err, "rows of a meter forgotten", f.Meter)
 		if err == nil { // without the texts, which no journal may keep
 			s.auditChange(r, "rows of a meter forgotten", f.Meter, "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
@@ -261,7 +266,7 @@ func (s *Server) scanMeter(
 			isFound = true
 			return plan(m, zone)
 		}
-		readErr = s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, found, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		readErr = s.log.ReadMeter(ctx, r.PathValue("name"), c, found, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 			scanned()
 			write(t, rows)
 			return nil

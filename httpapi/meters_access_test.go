@@ -12,19 +12,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // fixedMeters has meters without rows. It accepts each change, and changes nothing.
-type fixedMeters []oncelog.MeterStatus
+type fixedMeters struct {
+	*fakeLog
+	all []oncelog.MeterStatus
+}
 
 func (f fixedMeters) Meters(context.Context, oncelog.Consistency) ([]oncelog.MeterStatus, error) {
-	return slices.Clone(f), nil
+	return slices.Clone(f.all), nil
 }
 
 func (f fixedMeters) Meter(_ context.Context, name string, _ oncelog.Consistency) (oncelog.MeterStatus, error) {
-	return f[slices.IndexFunc(f, func(m oncelog.MeterStatus) bool { return m.Name == name })], nil
+	return f.all[slices.IndexFunc(f.all, func(m oncelog.MeterStatus) bool { return m.Name == name })], nil
 }
 
 func (f fixedMeters) ReadMeter(
@@ -66,15 +68,15 @@ func (fixedMeters) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.Mete
 	return oncelog.MeterStatus{Meter: m}, true, nil
 }
 
-func (fixedMeters) ForgetRows(context.Context, string, []string) (oncelog.Forgotten, error) {
+func (fixedMeters) Forget(context.Context, oncelog.Forgetting, string) (oncelog.Forgotten, error) {
 	return oncelog.Forgotten{}, nil
 }
 
-func (fixedMeters) ChangeMeter(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error) {
+func (fixedMeters) ApplyMeterChange(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
 	original := oncelog.MeterRevision{Topics: c.Topics}
 	changed := oncelog.MeterRevision{Topics: c.Topics, Where: c.Where, After: 7}
 	m := oncelog.Meter{Name: name, Topics: c.Topics, Where: c.Where}
-	return oncelog.MeterStatus{Meter: m, Protected: true, Revisions: []oncelog.MeterRevision{original, changed}}, nil
+	return oncelog.MeterStatus{Meter: m, Protected: true, Revisions: []oncelog.MeterRevision{original, changed}}, true, nil
 }
 
 func (fixedMeters) RemoveMeter(context.Context, string) error { return nil }
@@ -82,12 +84,12 @@ func (fixedMeters) RemoveMeter(context.Context, string) error { return nil }
 func TestWhoMayUseAMeter(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	var meters fixedMeters
+	var meters []oncelog.MeterStatus
 	for name, topics := range map[string]string{"one": "usage", "two": "usage order", "open": "usage*", "all": "*"} {
 		meters = append(meters, oncelog.MeterStatus{Meter: oncelog.Meter{Name: name, Topics: strings.Fields(topics)}})
 	}
 	meters = append(meters, oncelog.MeterStatus{Meter: oncelog.Meter{Name: "wallet", Topics: []string{"usage"}, Grants: "order"}})
-	addr, lines, trusted := secured(t, new(fakeLog), func(c *httpapi.Config) { c.Meters = meters })
+	addr, lines, trusted := secured(t, fixedMeters{new(fakeLog), meters}, nil)
 	s := &tokenServer{t, "https://" + addr, lines, trusted}
 	for settings, readable := range map[string][]string{
 		`{"name":"a","can":["read"],"topics":["usage"]}`:         {"one"},

@@ -8,16 +8,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// meterChanger is [Meters] that can be changed and protected.
-type meterChanger interface {
-	ChangeMeter(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, error)
-}
-
-// changeApplier is like meterChanger, and also reports whether a change has had an effect.
-type changeApplier interface {
-	ApplyMeterChange(ctx context.Context, name string, c oncelog.MeterChange) (_ oncelog.MeterStatus, hasEffect bool, _ error)
-}
-
 // changeMeter handles PATCH /meters/{name}.
 func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 	if _, err := newParams(r); err != nil {
@@ -28,7 +18,7 @@ func (s *Server) changeMeter(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
-		m, hasEffect, err := s.backend.ApplyMeterChange(ctx, r.PathValue("name"), change)
+		m, hasEffect, err := s.log.ApplyMeterChange(ctx, r.PathValue("name"), change)
 		for _, action := range actionsOf(&change) {
 			s.auditIfUnknown(r, err, action, r.PathValue("name"))
 			if err == nil && hasEffect {

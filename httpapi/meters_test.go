@@ -55,8 +55,8 @@ func (l *fakeLog) ReadMeter(
 	return use(oncelog.Totals{Log: "a", Count: 1}, slices.Values([]oncelog.Row{row}))
 }
 
-func (l *fakeLog) ForgetRows(ctx context.Context, name string, _ []string) (oncelog.Forgotten, error) {
-	return oncelog.Forgotten{Rows: 1}, l.RemoveMeter(ctx, name)
+func (l *fakeLog) Forget(ctx context.Context, f oncelog.Forgetting, _ string) (oncelog.Forgotten, error) {
+	return oncelog.Forgotten{Rows: 1}, l.RemoveMeter(ctx, f.Meter)
 }
 
 func (l *fakeLog) RemoveMeter(_ context.Context, name string) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 )
 
-// recorder is a [Log] that lists what has gone wrong, and who has changed what.
+// recorder lists what has gone wrong, and who has changed what.
 type recorder interface {
 	// NoteRejection sets Count and At itself. isStranger means that the sender lacks a known token or signature.
 	NoteRejection(r oncelog.Rejection, isStranger bool)
@@ -42,14 +42,14 @@ func (s *Server) noteRejection(r *http.Request, cause rejection.Cause) {
 	if cause.Reason == string(codeUnauthenticated) || cause.Reason == string(codeSignature) {
 		entry.Topic, entry.Reason = "", string(codeUnauthenticated)
 		// An expired token still has its grant, and only its owner can send it.
-		s.backend.NoteRejection(entry, grantOf(r.Context()) == nil)
+		s.log.NoteRejection(entry, grantOf(r.Context()) == nil)
 		return
 	}
 	// A webhook only has a topic once its signature is checked.
 	isSigned := r.Pattern == inboxPath && cause.Topic != ""
 	// Not all strangers get 401: some checks, such as that of TLS, come before the token's, and Insecure lets them in.
 	isStranger := s.cfg.Access.IsRoot != nil && grantOf(r.Context()) == nil && !isSigned
-	s.backend.NoteRejection(entry, isStranger)
+	s.log.NoteRejection(entry, isStranger)
 }
 
 // newSlowQueryCounter returns the counter of slow queries. Its series start at 0, so that Prometheus notices the first one.
@@ -68,7 +68,7 @@ func newSlowQueryCounter() *prometheus.CounterVec {
 
 // timeQuery starts to time a query. The handler must defer end, because it may close the connection with a panic.
 func (s *Server) timeQuery(r *http.Request) (end func()) {
-	wasSlow := s.backend.BeginQuery(senderOf(r), hostOf(r.RemoteAddr), r.Pattern)
+	wasSlow := s.log.BeginQuery(senderOf(r), hostOf(r.RemoteAddr), r.Pattern)
 	return func() {
 		if wasSlow() {
 			s.slowQueries.WithLabelValues(r.Pattern).Inc()

@@ -66,9 +66,9 @@ func (s *Server) checkPlace(h http.Header, p params, at pin.Place, newest uint64
 // Call it after the node has caught up, and before it reads the events. The epoch then includes every acknowledged
 // erasure, and never the erasure of an event in the response.
 func (s *Server) tellEpoch(h http.Header, r *http.Request, newest uint64) {
-	if s.node == nil || !prefers(r.Header, "epoch") {
+	if !prefers(r.Header, "epoch") {
 		return
 	}
-	h["Oncelog-Epoch"] = []string{s.node.Epoch()}
+	h["Oncelog-Epoch"] = []string{s.log.Epoch()}
 	h["Oncelog-Newest"] = []string{strconv.FormatUint(newest, 10)}
 }

@@ -167,7 +167,7 @@ func (s *Server) readAdmitted(
 	}
 	var rejection error
 	if n := r.ContentLength; n < 0 || n > freeBytes && n <= oncelog.MaxBodyBytes {
-		rejection = s.cfg.Log.Admit(max(n, 0), timeout)
+		rejection = s.log.Admit(max(n, 0), timeout)
 	}
 	if rejection == nil {
 		return s.readBody(w, r, in, memory, oncelog.MaxBodyBytes)
@@ -199,7 +199,7 @@ type publishFunc func(context.Context, []oncelog.Event) ([]oncelog.Receipt, erro
 
 // publishEvents publishes events that don't come from an inbox.
 func (s *Server) publishEvents(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	return publishWith(ctx, s.cfg.Log.Publish, events)
+	return publishWith(ctx, s.log.Publish, events)
 }
 
 // publishCopy is like publishEvents, for a caller that retries after an [oncelog.ErrQueueFull]. The log may clear the
@@ -230,7 +230,7 @@ func (s *Server) enqueue(
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
 	notePublished := lostreply.Prepare(ctx, events)
-	if err := s.cfg.Log.Enqueue(ctx, events); err != nil {
+	if err := s.log.Enqueue(ctx, events); err != nil {
 		return asUnknown(err)
 	}
 	notePublished()

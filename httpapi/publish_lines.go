@@ -271,7 +271,7 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 	defer cancel()
 	// Even a file may begin with a few lines, which no overload turns away.
 	if st.published > smallBodyBytes {
-		ctx = st.server.continued(ctx)
+		ctx = st.server.log.Continued(ctx)
 	}
 	for len(st.sc.events) > 0 {
 		receipts, err := st.server.publishCopy(ctx, st.sc.events)
@@ -341,7 +341,7 @@ func (st *lineStream) endError() error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case g != nil && g.Denied():
-		return expiryError(st.server.backend, g)
+		return expiryError(st.server.log, g)
 	case st.server.stopping.Err() != nil:
 		return errStopping
 	case isIdleOrClosed && st.lines.betweenLines && !st.lines.sized: // every event has its result

@@ -16,16 +16,6 @@ import (
 // A token's rate never rejects a settlement, because its work is already done. That isn't a way around the
 // rate: a hold lets one event pass, which still counts, and a retry of that event writes nothing.
 
-// settlementFinder is a [Log] that has holds.
-type settlementFinder interface {
-	// FindSettlements returns a receipt for each event, without publishing any. Its status is
-	// [oncelog.Stored] if the event would end an open hold, [oncelog.Duplicate] if it may be the retry of such
-	// an event, and otherwise zero. If the log has never granted a hold, there are no receipts.
-	FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
-	// HasOpenHolds reports whether any settlement is still to come.
-	HasOpenHolds() bool
-}
-
 // rateError means that a token has to wait.
 type rateError struct {
 	problem *wire.Problem
@@ -92,7 +82,7 @@ func (l grantedLog) publishWithinRate(
 	if ctx.Value(firstPartKey{}) != nil {
 		return nil, err
 	}
-	found, findErr := l.settlements.FindSettlements(ctx, events)
+	found, findErr := l.FindSettlements(ctx, events)
 	if findErr != nil {
 		return nil, asUnavailable(findErr)
 	}
@@ -100,7 +90,7 @@ func (l grantedLog) publishWithinRate(
 		return nil, err
 	}
 	if slices.ContainsFunc(found, func(r oncelog.Receipt) bool { return !isSettlement(r) }) {
-		if l.settlements.HasOpenHolds() {
+		if l.HasOpenHolds() {
 			limited.blame(found)
 		} else {
 			limited.singleOutRetries(found)
@@ -158,7 +148,7 @@ func renumbered(faults []oncelog.FieldError, places []int) (moved []oncelog.Fiel
 func (l grantedLog) publishAdmitted(
 	ctx context.Context, events []oncelog.Event, publish publishFunc,
 ) (receipts []oncelog.Receipt, err error) {
-	err = admitted(ctx, l.clock, events, func() error {
+	err = admitted(ctx, l, events, func() error {
 		receipts, err = publish(ctx, events)
 		return err
 	})

@@ -279,7 +279,7 @@ func (s *Server) event(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	q := oncelog.Query{After: id - 1, Before: id + 1, Limit: 1}
 	for range 2 {
-		for record, err := range s.cfg.Log.Events(ctx, q, c) {
+		for record, err := range s.log.Events(ctx, q, c) {
 			if err != nil {
 				return asUnavailable(err)
 			}
@@ -292,7 +292,7 @@ func (s *Server) event(w http.ResponseWriter, r *http.Request) error {
 		if g := grantOf(r.Context()); g != nil && g.Allowed() != nil {
 			break // the sender may not be allowed to see the event
 		}
-		if s.cfg.Eraser != nil && s.cfg.Eraser.IsErased(id) {
+		if s.log.IsErased(id) {
 			return fmt.Errorf("event %d was %w", id, oncelog.ErrErased)
 		}
 		// If the event existed, the same query now reports that retention has removed it.
@@ -389,7 +389,7 @@ func (s *Server) awaitEvents(
 	if err != nil {
 		return q, err
 	}
-	before, search := cmp.Or(q.Before, math.MaxUint64), s.asOneRead(ctx)
+	before, search := cmp.Or(q.Before, math.MaxUint64), s.log.AsOneRead(ctx)
 	for {
 		end := min(newest, before-1, q.After+min(newest-q.After, stride))
 		q.Before = end + 1
@@ -423,7 +423,7 @@ func (s *Server) awaitEvents(
 			return q, nil
 		}
 		if end == newest {
-			last, err := s.cfg.Log.Await(patience, q, newest)
+			last, err := s.log.Await(patience, q, newest)
 			if err != nil {
 				return q, err
 			}
@@ -436,7 +436,7 @@ func (s *Server) awaitEvents(
 			}
 			newest = max(newest, last)
 			began = time.Now()
-			search = s.asOneRead(ctx) // A poll that is up to date doesn't become a large read by waiting.
+			search = s.log.AsOneRead(ctx) // A poll that is up to date doesn't become a large read by waiting.
 		}
 	}
 }
@@ -444,7 +444,7 @@ func (s *Server) awaitEvents(
 // firstMatch returns the id of the first event that matches q, or 0.
 func (s *Server) firstMatch(ctx context.Context, q oncelog.Query) (uint64, error) {
 	q.Limit = 1
-	for record, err := range s.cfg.Log.Events(ctx, q, oncelog.Stale) {
+	for record, err := range s.log.Events(ctx, q, oncelog.Stale) {
 		return record.ID, asUnavailable(err)
 	}
 	return 0, nil
@@ -462,10 +462,10 @@ func tooManyReaders() error {
 func (s *Server) position(ctx context.Context, c oncelog.Consistency) (newest uint64, err error) {
 	ctx = withGrant(ctx, nil)         // no topic is read
 	waits := oncelog.Query{Before: 1} // like any read, and selects nothing
-	for _, err := range s.cfg.Log.Events(ctx, waits, c) {
+	for _, err := range s.log.Events(ctx, waits, c) {
 		return 0, asUnavailable(err)
 	}
 	ended, cancel := context.WithCancel(ctx) // Await doesn't wait if its context has ended
 	cancel()
-	return s.cfg.Log.Await(ended, oncelog.Query{}, 0) // even if retention removed the newest event
+	return s.log.Await(ended, oncelog.Query{}, 0) // even if retention removed the newest event
 }

@@ -45,12 +45,12 @@ func (s *Server) makeRefund(ctx context.Context, r *http.Request, refund oncelog
 		return nil
 	}
 	if refund.DryRun {
-		return s.node.RefundAs(ctx, refund, mayReadMeter)
+		return s.log.RefundAs(ctx, refund, mayReadMeter)
 	}
 	events := []oncelog.Event{{Topic: refund.To}}
 	notePublished := lostreply.Prepare(ctx, events)
-	err = withinGrant(ctx, s.backend, events, func() error {
-		receipt, err = s.node.RefundAs(ctx, refund, mayReadMeter)
+	err = withinGrant(ctx, s.log, events, func() error {
+		receipt, err = s.log.RefundAs(ctx, refund, mayReadMeter)
 		return asUnknown(err)
 	})
 	if err == nil {

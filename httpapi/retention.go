@@ -11,14 +11,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// cutoffFinder is a [Log] that knows how old its events are.
-type cutoffFinder interface {
-	RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error)
-}
-
 // retention handles GET /retention.
 func (s *Server) retention(w http.ResponseWriter, r *http.Request) error {
-	return answerWith(s, w, r, s.cfg.Log.Retention, wire.AppendRules)
+	return answerWith(s, w, r, s.log.Retention, wire.AppendRules)
 }
 
 // retentionCutoff handles GET /retention/cutoff.
@@ -33,7 +28,7 @@ func (s *Server) retentionCutoff(w http.ResponseWriter, r *http.Request) error {
 		return badRequest("max_age_seconds must be a positive number of seconds, such as 86400, not %q", value)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (uint64, error) {
-		return s.backend.RetentionCutoff(ctx, time.Duration(seconds)*time.Second)
+		return s.log.RetentionCutoff(ctx, time.Duration(seconds)*time.Second)
 	}, wire.AppendCutoff)
 }
 
@@ -44,7 +39,7 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.RetentionRule, error) {
-		err := s.cfg.Log.SetRetention(ctx, rule)
+		err := s.log.SetRetention(ctx, rule)
 		s.auditIfUnknown(r, err, "retention set", rule.Topic)
 		if err == nil {
 			s.auditChange(r, "retention set", rule.Topic,
@@ -68,7 +63,7 @@ func (s *Server) removeRetention(w http.ResponseWriter, r *http.Request) error {
 	if len(p.values["topic"]) > 1 {
 		return badRequest("one rule is removed at a time: give one topic")
 	}
-	err = s.withTimeout(r, func(ctx context.Context) error { return s.cfg.Log.RemoveRetention(ctx, topic) })
+	err = s.withTimeout(r, func(ctx context.Context) error { return s.log.RemoveRetention(ctx, topic) })
 	s.auditIfUnknown(r, err, "retention removed", topic)
 	if err != nil {
 		return err

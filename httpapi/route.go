@@ -93,7 +93,7 @@ func (s *Server) newRoutes() []route {
 		{inboxPath, need{signature: true}, methods{"POST": s.webhook}},
 		{"/publish", publish, methods{"POST": s.publish}},
 		{"/publish/batch", publish, methods{"POST": s.publishBatch}},
-		{refundsPath, publish, methods{"POST": s.onNode(s.refund)}},
+		{refundsPath, publish, methods{"POST": s.refund}},
 		{"/events", read, methods{"GET": s.events}},
 		{"/events/{id}", read, methods{"GET": s.event}},
 		{"/aggregate", read, methods{"GET": s.timed(s.aggregate)}},
@@ -114,6 +114,11 @@ func (s *Server) newRoutes() []route {
 		{"/retention/cutoff", admin.except(rights{"GET": {access.Define}}), methods{"GET": s.retentionCutoff}},
 		{"/retention/future", admin.except(rights{"GET": {access.Define}}), methods{"GET": s.futureDates}},
 		{"/retention/keys", publish, methods{"GET": s.keepKeys}},
+		{"/schemas", admin.except(rights{"GET": {access.Define}, "PUT": {access.Define}}), methods{
+			"GET": s.schemas, "PUT": s.setSchema, "DELETE": s.removeSchema,
+		}},
+		{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}},
+		{"/erasures/position", admin, methods{"GET": s.erasedPosition}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},
 		{"/tokens/{id}", tokens, methods{"DELETE": s.revokeToken}},
 		{"/test/clock", admin, methods{"GET": s.showClock, "POST": s.advanceClock}},
@@ -132,15 +137,6 @@ func (s *Server) newRoutes() []route {
 			{"/consumers/{name}/dead", consume, methods{"GET": s.ofConsumer(s.deadLetters)}},
 			{"/consumers/{name}/dead/{id}", consume, methods{"DELETE": s.ofConsumer(s.removeDeadLetter)}},
 		}...)
-	}
-	if s.cfg.Schemas != nil {
-		handlers := methods{"GET": s.schemas, "PUT": s.setSchema, "DELETE": s.removeSchema}
-		needs := admin.except(rights{"GET": {access.Define}, "PUT": {access.Define}})
-		routes = append(routes, route{"/schemas", needs, handlers})
-	}
-	if s.cfg.Eraser != nil {
-		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})
-		routes = append(routes, route{"/erasures/position", admin, methods{"GET": s.erasedPosition}})
 	}
 	if s.cfg.OnBackupReport != nil {
 		routes = append(routes, route{"/backup/reports", admin, methods{"POST": s.reportBackup}})

@@ -12,11 +12,10 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// Schemas manages the schemas of topics. The [Log] enforces them, except in a [WebhookPublisher].
+// Schemas manages the schemas of topics. The [Log] enforces them, except in [Publisher.PublishWebhook].
 //
 // Each change returns the names of the nodes that haven't applied it after a few seconds. The error
-// is an [oncelog.ErrNotFound] if a schema doesn't exist, and an [oncelog.ErrNotReady] while a node of
-// the cluster doesn't support schemas.
+// is an [oncelog.ErrNotFound] if a schema doesn't exist.
 type Schemas interface {
 	// Schemas returns all schemas, sorted by topic.
 	Schemas(ctx context.Context) ([]oncelog.Schema, error)
@@ -25,10 +24,6 @@ type Schemas interface {
 	// [oncelog.ErrRefused] if there are too many schemas.
 	SetSchema(ctx context.Context, s oncelog.Schema) (pending []string, err error)
 	RemoveSchema(ctx context.Context, topic string) (pending []string, err error)
-}
-
-// SchemaReviewer is an optional interface of [Schemas]. Without it, a schema gets no warnings.
-type SchemaReviewer interface {
 	// SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks.
 	SchemaWarnings(document []byte) []oncelog.Warning
 }
@@ -38,13 +33,13 @@ const mediaSchema = "application/schema+json"
 // schemas handles GET /schemas, which returns one schema or the list of all.
 func (s *Server) schemas(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.RawQuery == "" {
-		return answerWith(s, w, r, s.cfg.Schemas.Schemas, wire.AppendSchemas)
+		return answerWith(s, w, r, s.log.Schemas, wire.AppendSchemas)
 	}
 	topic, err := schemaTopic(r)
 	if err != nil {
 		return err
 	}
-	find := func(ctx context.Context) (oncelog.Schema, error) { return s.cfg.Schemas.Schema(ctx, topic) }
+	find := func(ctx context.Context) (oncelog.Schema, error) { return s.log.Schema(ctx, topic) }
 	return answerWith(s, w, r, find,
 		func(dst []byte, found oncelog.Schema) ([]byte, error) { return append(dst, found.Document...), nil })
 }
@@ -68,13 +63,13 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
-		pending, err := s.cfg.Schemas.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
+		pending, err := s.log.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
 		s.auditIfUnknown(r, err, "schema set", topic)
 		if err != nil {
 			return nil, err
 		}
 		s.auditChange(r, "schema set", topic, "topic", topic, "bytes", len(document), "pending", pending)
-		return &wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.backend.SchemaWarnings(document)}, nil
+		return &wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.log.SchemaWarnings(document)}, nil
 	}, wire.AppendSchemaChange)
 }
 
@@ -102,7 +97,7 @@ func (s *Server) removeSchema(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
-		pending, err := s.cfg.Schemas.RemoveSchema(ctx, topic)
+		pending, err := s.log.RemoveSchema(ctx, topic)
 		s.auditIfUnknown(r, err, "schema removed", topic)
 		if err == nil {
 			s.auditChange(r, "schema removed", topic, "topic", topic, "pending", pending)

@@ -68,7 +68,7 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 			}
 			return gone
 		})()
-		for record, err := range a.server.cfg.Log.Events(ctx, q, oncelog.Stale) {
+		for record, err := range a.server.log.Events(ctx, q, oncelog.Stale) {
 			if err != nil {
 				err = a.explain(ctx, err)
 			}

@@ -26,12 +26,8 @@ type Server struct {
 	cfg  Config
 	http *http.Server
 	mux  http.ServeMux
-	// backend has the methods that the types of cfg lack.
-	backend abilities
-	// node is nil for another program's backend.
-	node nodeCalls
-	// scanner is the Log if it is a Scanner, or nil. Unlike cfg.Log, it knows nothing of grants.
-	scanner Scanner
+	// log is cfg.Log, limited to the grant of each request. Handlers must not use cfg.Log.
+	log grantedLog
 	// memory limits all request bodies, and windows the part of it that zstd decoders use.
 	memory, windows *semaphore.Weighted
 	// smallBodies is a reserve for small requests with events, in case large uploads have used up memory.
@@ -83,30 +79,12 @@ type Server struct {
 
 // New returns a server. Call Serve to accept connections.
 func New(cfg Config) (*Server, error) {
-	scanner, _ := cfg.Log.(Scanner)
-	return newServer(cfg, &adapter{cfg}, scanner)
-}
-
-// NewForNode is like [New], with one backend in place of the Log, Schemas, Eraser, Meters and Holds of cfg.
-// Only package node may call it, because each version can require more methods.
-func NewForNode(b backend, cfg Config) (*Server, error) {
-	cfg.Log = b
-	cfg.Schemas = b
-	cfg.Eraser = b
-	cfg.Meters = b
-	cfg.Holds = b
-	return newServer(cfg, b, b)
-}
-
-func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	node, _ := cfg.Log.(nodeCalls)
-	cfg.Log = grantedLog{Log: cfg.Log, settlements: b, clock: b}
 	s := &Server{
-		cfg: cfg, backend: b, node: node, scanner: scanner,
+		cfg: cfg, log: grantedLog{cfg.Log},
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
 		smallBodies: semaphore.NewWeighted(cfg.MaxBufferedBytes / 64),
 		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),

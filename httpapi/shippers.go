@@ -189,7 +189,7 @@ func (s *Server) partPublisher(timeout time.Duration) shipment.Publisher {
 			return receipts, err
 		}
 		for {
-			receipts, err := s.publishCopy(s.continued(asLaterPart(ctx)), events)
+			receipts, err := s.publishCopy(s.log.Continued(asLaterPart(ctx)), events)
 			if !errors.Is(err, oncelog.ErrQueueFull) {
 				return receipts, err
 			}

@@ -14,20 +14,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// bookkeeper is [Meters] whose balances have statements and histories. Both methods work like ReadMeter.
-type bookkeeper interface {
-	ReadStatement(
-		ctx context.Context, name string, c oncelog.Consistency,
-		plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
-		use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
-	) error
-	ReadHistory(
-		ctx context.Context, name string, c oncelog.Consistency,
-		plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
-		use func(oncelog.BalanceHistory) error,
-	) error
-}
-
 // balanceRead has what the requests for a statement and for a history have in common.
 type balanceRead struct {
 	meter       string
@@ -57,7 +43,7 @@ func (s *Server) newBalanceRead(r *http.Request, what string, own ...string) (*b
 	}
 	// The read itself has no time limit, so without a majority it could wait forever.
 	err = s.withTimeout(r, func(ctx context.Context) error {
-		_, err := s.cfg.Meters.Meter(ctx, name, c)
+		_, err := s.log.Meter(ctx, name, c)
 		return err
 	})
 	if err != nil {
@@ -95,7 +81,7 @@ func (s *Server) meterStatement(w http.ResponseWriter, r *http.Request) error {
 			})
 			return nil
 		}
-		return s.backend.ReadStatement(ctx, read.meter, read.consistency, plan, use)
+		return s.log.ReadStatement(ctx, read.meter, read.consistency, plan, use)
 	})
 }
 
@@ -134,7 +120,7 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 	plan := func(m *oncelog.Meter, _ *time.Location) (oncelog.HistoryQuery, error) { return q, mayRead(r, m) }
 	const late = "the history wasn't ready within the Request-Timeout of %v; allow more time, or index the meter's field"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
-		return s.backend.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
+		return s.log.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
 			scanned()
 			s.writeReport(w, r, read.format, h.Log, func(out io.Writer) error {
 				if read.format.media == mediaCSV {

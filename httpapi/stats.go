@@ -15,7 +15,7 @@ func (s *Server) stats(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Stats, error) {
-		stats, err := s.cfg.Log.Stats(ctx, c)
+		stats, err := s.log.Stats(ctx, c)
 		return &stats, err
 	}, wire.AppendStats)
 }
@@ -27,7 +27,7 @@ func (s *Server) topics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.TopicStats, error) {
-		stats, err := s.cfg.Log.Stats(ctx, c)
+		stats, err := s.log.Stats(ctx, c)
 		return stats.Topics, err
 	}, wire.AppendTopics)
 }

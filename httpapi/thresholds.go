@@ -8,17 +8,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// thresholdSetter is [Meters] that can store notices.
-type thresholdSetter interface {
-	SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
-	RemoveThresholds(ctx context.Context, name string) error
-}
-
-// newRulesSetter is [Meters] that can give a balance's thresholds the new rules.
-type newRulesSetter interface {
-	SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
-}
-
 // setThresholds handles PUT /meters/{name}/thresholds.
 func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
 	p, err := newParams(r, "new_rules")
@@ -29,9 +18,9 @@ func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
 	if err := p.flag("new_rules", &newRules); err != nil {
 		return err
 	}
-	set := s.backend.SetThresholds
+	set := s.log.SetThresholds
 	if newRules {
-		set = s.backend.SetThresholdsWithNewRules
+		set = s.log.SetThresholdsWithNewRules
 	}
 	t, err := readJSON(s, w, r, (*wire.Decoder).Thresholds)
 	if err != nil {
@@ -54,7 +43,7 @@ func (s *Server) removeThresholds(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	name := r.PathValue("name")
-	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.backend.RemoveThresholds(ctx, name)) })
+	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.log.RemoveThresholds(ctx, name)) })
 	s.auditIfUnknown(r, err, "thresholds of a meter removed", name)
 	if err != nil {
 		return err

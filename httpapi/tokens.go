@@ -24,17 +24,13 @@ type Tokens interface {
 	Put(ctx context.Context, id uint32, value []byte) (pending []string, err error)
 	// Remove revokes a token. If the token doesn't exist, the error is an [oncelog.ErrNotFound].
 	Remove(ctx context.Context, id uint32) (pending []string, err error)
-}
-
-// expiryFinder is [Tokens] that can tell an expired token from an unknown one.
-type expiryFinder interface {
 	// Expired returns the grant of a token that has expired, or nil.
 	Expired(token string) *access.Grant
 }
 
 // createToken handles POST /tokens.
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
-	now, _ := s.backend.Now()
+	now, _ := s.log.Now()
 	settings, err := readJSON(s, w, r, func(d *wire.Decoder, text []byte) (access.Settings, error) {
 		return d.TokenSettings(text, now)
 	})

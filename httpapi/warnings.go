@@ -13,19 +13,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// Reviewer is a [Scanner] that can compare a query with its events. If the [Log] isn't a Reviewer,
-// responses only warn about what [query.Doubts] finds.
-type Reviewer interface {
-	Scanner
-	// Review returns what [query.Review] does for the events that this node has.
-	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
-}
-
-// queryReviewer is what a [Reviewer] adds to a [Scanner].
-type queryReviewer interface {
-	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
-}
-
 // review returns the warnings about a query as its sender wrote it. The node must have caught up, or
 // it could call a new topic unknown.
 func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
@@ -33,7 +20,7 @@ func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Wa
 	limitToGrant(ctx, &granted)
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
-	return append(s.backend.Review(ctx, a, granted.Allowed), wire.ZoneWarnings(a.Zone)...)
+	return append(s.log.Review(ctx, a, granted.Allowed), wire.ZoneWarnings(a.Zone)...)
 }
 
 // warnerFor returns a function that adds the warnings about a request for events to its response. Only

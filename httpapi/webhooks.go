@@ -48,7 +48,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
-		now, isSure := s.backend.Now()
+		now, isSure := s.log.Now()
 		event, err := box.Event(r.Header, in.body, now)
 		event.Timestamp = s.now().UTC() // unlike the signature, it follows a test clock
 		sc.events = append(sc.events[:0], event)
@@ -68,7 +68,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 		ctx, cancel := startWork(r, timeout)
 		defer cancel()
 		// An inbox checks a signature instead of a token, so there is no grant for grantedLog to check.
-		return publishWith(ctx, s.backend.PublishWebhook, events)
+		return publishWith(ctx, s.log.PublishWebhook, events)
 	}
 	receipts, err := store(sc.events)
 	if err == nil && receipts[0].Conflict && box.Apart(r.Header, &event) {

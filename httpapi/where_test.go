@@ -56,19 +56,6 @@ func TestFiltersInEveryForm(t *testing.T) {
 	}
 }
 
-// A program's own Reader ignores the fields that it doesn't know, so it must never see a filter.
-func TestAReaderWithoutFiltersRefusesThem(t *testing.T) {
-	t.Parallel()
-	log := new(fakeLog).fill(2, `{}`)
-	for _, target := range []string{"/events?where=a=1", "/events?search=a", "/events?where=a&wait=1", "/aggregate?where=a"} {
-		w := call(t, log, "GET", target, "")
-		require.Equal(t, http.StatusBadRequest, w.Code, target)
-		require.Contains(t, w.Body.String(), "can't filter")
-	}
-	require.Equal(t, http.StatusBadRequest, call(t, log, "GET", "/events?where=a", "", "Accept: text/event-stream").Code)
-	require.Equal(t, http.StatusNotFound, call(t, log, "GET", "/aggregate", "").Code)
-}
-
 func TestLinksHaveAbsoluteTimes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // where it's midnight on 2000-01-01

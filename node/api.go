@@ -9,7 +9,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/node/follow"
 )
@@ -27,7 +26,8 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 	if n.config.TestClock != nil {
 		testClock = n.config.TestClock
 	}
-	return httpapi.NewForNode(log, httpapi.Config{
+	return httpapi.New(httpapi.Config{
+		Log:            log,
 		Consumers:      n.consumers,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,
@@ -104,7 +104,7 @@ func (s service) Admit(size int64, timeout time.Duration) error {
 	return s.proposer.CheckCapacity(size, time.Now().Add(timeout))
 }
 
-// IsLeader implements [httpapi.Leader].
+// IsLeader implements [httpapi.Log].
 func (s service) IsLeader() bool { return s.group.State() == raft.Leader }
 
 // Publish implements [httpapi.Publisher].
@@ -120,7 +120,7 @@ func (s service) Continued(ctx context.Context) context.Context {
 // AsOneRead returns the context for a read that searches in several calls of Events.
 func (s service) AsOneRead(ctx context.Context) context.Context { return s.aggregations.AsOneRead(ctx) }
 
-// PublishWebhook implements [httpapi.WebhookPublisher].
+// PublishWebhook implements [httpapi.Publisher].
 func (s service) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	// Stripe changes a webhook between its attempts, and GitHub uses one id for several hooks.
 	return s.storeEvents(ctx, events, true)
@@ -140,17 +140,7 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	return s.enqueue(events)
 }
 
-// Expired returns the grant of a token that has expired, or nil.
-func (s service) Expired(token string) *access.Grant { return s.tokens.Expired(token) }
-
-// Scan implements [httpapi.Scanner].
+// Scan implements [httpapi.Reader].
 func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
 	return s.aggregations.Run(ctx, a, use)
-}
-
-// DefineConsumer creates or changes a consumer, but not which events an existing one gets.
-func (s service) DefineConsumer(
-	ctx context.Context, name string, settings oncelog.ConsumerSettings,
-) (oncelog.Consumer, bool, error) {
-	return s.consumers.DefineConsumer(ctx, name, settings)
 }

@@ -16,21 +16,20 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/internal/testkit/apitest"
 )
 
 // servedRunner is as much of a node as GET /events needs.
 type servedRunner struct {
-	httpapi.Publisher
-	httpapi.Operator
-	httpapi.Scanner
-	*Runner
+	apitest.Log
+	runner *Runner
 	// newest is the last event that readers can see. When a reader waits, onWait lets more of them arrive.
 	newest uint64
 	onWait func()
 }
 
 func (s *servedRunner) Events(ctx context.Context, q oncelog.Query, _ oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
-	return s.Runner.Events(ctx, q)
+	return s.runner.Events(ctx, q)
 }
 
 func (s *servedRunner) Await(ctx context.Context, _ oncelog.Query, _ uint64) (uint64, error) {
@@ -40,12 +39,7 @@ func (s *servedRunner) Await(ctx context.Context, _ oncelog.Query, _ uint64) (ui
 	return s.newest, nil
 }
 
-// With these methods, the API takes the log for a node's.
-func (*servedRunner) Epoch() string                                 { return "" }
-func (*servedRunner) Continued(ctx context.Context) context.Context { return ctx }
-func (*servedRunner) RefundAs(context.Context, oncelog.Refund, func(*oncelog.Meter) error) (oncelog.RefundReceipt, error) {
-	return oncelog.RefundReceipt{}, nil
-}
+func (s *servedRunner) AsOneRead(ctx context.Context) context.Context { return s.runner.AsOneRead(ctx) }
 
 // search returns how long a search takes that finds nothing before a position.
 func (s *servedRunner) search(t *testing.T, accept, parameters string, before uint64) time.Duration {
@@ -75,7 +69,7 @@ func TestAStreamOrALongPollIsOneRead(t *testing.T) {
 			}
 		})
 		r.cores = newCores(1, func() uint64 { return 0 })
-		s := &servedRunner{Runner: r, newest: 3 * stride}
+		s := &servedRunner{runner: r, newest: 3 * stride}
 		kinds := map[string]string{"application/json": "&wait=5", "text/event-stream": ""}
 		blockTurns(t, &r.cores.large)
 		for accept, parameters := range kinds {

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/internal/testkit/apitest"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -44,7 +45,7 @@ const commitTime = time.Millisecond
 
 // countingLog takes each event for a new one.
 type countingLog struct {
-	httpapi.Log
+	apitest.Log
 	stored atomic.Uint64
 	// onStored gets the number of all events after each commit.
 	onStored func(int)

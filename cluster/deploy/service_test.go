@@ -28,10 +28,8 @@ func TestServiceIsLockedDown(t *testing.T) {
 	}
 	node, backup, timer := install("oncelog.service"), install("oncelog-backup.service"), install("oncelog-backup.timer")
 	export, hourly := install("oncelog-export.service"), install("oncelog-export.timer")
-	continuous := install("oncelog-continuous.service")
 	for _, args := range [][]string{
-		{"verify", node, backup, timer, export, hourly, continuous},
-		{"security", "--offline=true", "--threshold=15", continuous},
+		{"verify", node, backup, timer, export, hourly},
 		{"security", "--offline=true", "--threshold=15", node},
 		{"security", "--offline=true", "--threshold=15", backup},
 		{"security", "--offline=true", "--threshold=15", export},
@@ -46,7 +44,7 @@ func TestServiceIsLockedDown(t *testing.T) {
 func TestServicesLetRcloneSaveItsTokens(t *testing.T) {
 	t.Parallel()
 	settings := fromManual(t, "backup-files.md", `RCLONE_CONFIG=([\w/.]+)`)
-	for _, name := range []string{"backup", "export", "continuous"} {
+	for _, name := range []string{"backup", "export"} {
 		unit, err := os.ReadFile("oncelog-" + name + ".service")
 		require.NoError(t, err)
 		require.Contains(t, string(unit), "\nReadWritePaths=-"+filepath.Dir(settings)+"\n")

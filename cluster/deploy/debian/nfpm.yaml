@@ -40,13 +40,6 @@ contents:
     dst: /etc/default/oncelog-export
     type: config|noreplace
     file_info: {mode: 0644}
-  - src: bin/release/oncelog-continuous.service
-    dst: /usr/lib/systemd/system/oncelog-continuous.service
-    file_info: {mode: 0644}
-  - src: cluster/deploy/debian/oncelog-continuous.default
-    dst: /etc/default/oncelog-continuous
-    type: config|noreplace
-    file_info: {mode: 0644}
   - src: cluster/deploy/debian/oncelog.toml
     dst: /etc/oncelog.toml
     type: config|noreplace

@@ -193,7 +193,7 @@ groups:
           summary: "The export {{ $labels.export }} hasn't succeeded for {{ $value | humanizeDuration }}"
           do: Check that its machine and its timer are running, and that its token is valid.
           runbook: export.md#hourly-exports
-      # "oncelog backup continuous" reports each minute. If it has never succeeded, its failures count.
+      # "oncelog backup continuous" reported each minute, up to 0.13.0. This alert keeps an upgrade from ending it in silence.
       - alert: OncelogContinuousBackupBehind
         expr: >
           abs(time() - (
@@ -204,8 +204,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "No events were copied to the bucket for {{ $value | humanizeDuration }}"
-          do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-          runbook: backup-files.md#if-a-copy-fails
+          do: 'Set backup-to on all nodes, because 0.14.0 has removed "oncelog backup continuous". Until then, only the nodes have the new events.'
+          runbook: backup.md#let-the-nodes-back-themselves-up
       # Only you know which exports should exist. For each of them, add a rule like this one:
       # - { record: "oncelog:export_expected", expr: vector(1), labels: { job: orders, export: hourly } }
       - alert: OncelogExportNeverReported

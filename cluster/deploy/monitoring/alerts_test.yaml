@@ -291,8 +291,8 @@ tests:
           - exp_labels: { severity: page, job: o }
             exp_annotations: &uncopied
               summary: No events were copied to the bucket for 6m 0s
-              do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-              runbook: backup-files.md#if-a-copy-fails
+              do: 'Set backup-to on all nodes, because 0.14.0 has removed "oncelog backup continuous". Until then, only the nodes have the new events.'
+              runbook: backup.md#let-the-nodes-back-themselves-up
           - { exp_labels: { severity: page, job: p }, exp_annotations: *uncopied }
   # One of two relays stops, which wakes nobody. After five minutes, the other one loses its database.
   - interval: 15s

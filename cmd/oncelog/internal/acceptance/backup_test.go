@@ -223,8 +223,17 @@ func TestAWrongNameListsTheBackups(t *testing.T) {
 	}
 }
 
-func TestTheHelpNamesTheLimitsOfAContinuousBackup(t *testing.T) {
+// A service that still runs the removed command must fail, and say what to do.
+func TestTheRemovedContinuousBackupNamesItsSuccessor(t *testing.T) {
 	t.Parallel()
-	require.Regexp(t, `(?s)second process.*staging copy`, good(t, "", "backup", "continuous", "--help"))
+	for _, flags := range [][]string{nil, {"--dir", t.TempDir(), "--to=s3:bucket/oncelog", "--timeout", "1m"}} {
+		f := do(t, "", append([]string{"backup", "continuous"}, flags...)...)
+		require.Equal(t, cli.ExitUsage, f.status)
+		require.Regexp(t, `set\s+backup-to`, f.err)
+	}
+}
+
+func TestTheHelpNamesTheLimitsOfAReplay(t *testing.T) {
+	t.Parallel()
 	require.Regexp(t, `(?s)publishers.*rclone\.conf`, good(t, "", "backup", "replay", "--help"))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -83,12 +84,8 @@ func restoredDir(t *testing.T, args ...string) string {
 }
 
 // withoutProcessedAt removes the field that a replay changes, and that Parquet rounds, from JSON lines.
-func withoutProcessedAt(t *testing.T, lines string) string {
-	t.Helper()
-	for _, field := range captured(t, `(,"processed_at":"[^"]+")`, lines) {
-		lines = strings.Replace(lines, field, "", 1)
-	}
-	return lines
+func withoutProcessedAt(lines string) string {
+	return regexp.MustCompile(`,"processed_at":"[^"]*"`).ReplaceAllString(lines, "")
 }
 
 func TestTheFirstReleasesBackupRestores(t *testing.T) {
@@ -109,7 +106,7 @@ func TestAnEarlierParquetExportContinues(t *testing.T) {
 	t.Parallel()
 	f := unpackEarlierFiles(t, "export-0.7.0")
 	n := f.continueExport("--topic order --format parquet --column customer --column cents:integer")
-	require.Equal(t, withoutProcessedAt(t, n.events()), withoutProcessedAt(t, parquetText(t, f.path("lake"))))
+	require.Equal(t, withoutProcessedAt(n.events()), withoutProcessedAt(parquetText(t, f.path("lake"))))
 }
 
 // continueExport adds three orders to a log with nine, and runs an export that has the first six.
@@ -147,7 +144,7 @@ func TestAnEarlierContinuousBackupRestores(t *testing.T) {
 	n := startOrderNode(t, restoredDir(t, "--from", f.path("place")))
 	require.Equal(t, "1 2 3", positionsIn(n.events()))
 	require.Contains(t, n.run("backup replay --from "+f.path("place")), "Published 6 events after position 3.")
-	require.Equal(t, withoutProcessedAt(t, f.read("events.jsonl")), withoutProcessedAt(t, n.events()))
+	require.Equal(t, withoutProcessedAt(f.read("events.jsonl")), withoutProcessedAt(n.events()))
 	n.publishOrders(9, 12)
 	require.Regexp(t, `c0 +4 +30\nc1 +4 +22\nc2 +4 +26\n`, n.run("meter show spent"))
 }

@@ -26,10 +26,12 @@ var hints = map[string]string{
 	"oncelog meter ls":       metersHint,
 	"oncelog get --id":       `name the event in arguments, as in "oncelog get 40061" or "oncelog get order A1"`,
 	"oncelog leave --id":     `name the node in an argument, as in "oncelog leave n3"`,
-	"--id":                   "--event-id",
-	"--url":                  "--targets",
-	"--host":                 "--targets",
-	"--server":               "--targets",
+	"oncelog backup continuous": `it was removed, so it no longer copies anything: set backup-to on all nodes instead. ` +
+		`"oncelog backup replay --help" explains how to restore its files`,
+	"--id":     "--event-id",
+	"--url":    "--targets",
+	"--host":   "--targets",
+	"--server": "--targets",
 }
 
 // destructive has the commands that remove something, move money, or override a safeguard. Someone who wanted

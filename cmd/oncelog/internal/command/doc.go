@@ -6,12 +6,11 @@
 //	admin         status, health, leave, unfence, dismiss, retention, schema
 //	apply         apply, definitions
 //	auth          secret, token
-//	backup        backup save, nightly, inspect, restore
+//	backup        backup save, nightly, inspect, restore, replay
 //	cluster       cluster
 //	consume       consume, consumers
 //	erase         erase, erasures
 //	export        export
-//	legacybackup  backup continuous, replay (both deprecated)
 //	measure       demo, load, verify, bench
 //	meter         meter
 //	publish       publish, hold, release, sample

@@ -21,7 +21,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/consume"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/erase"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/export"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/legacybackup"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/measure"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/meter"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/publish"
@@ -115,8 +114,6 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 	root.SetOut(c.Out)
 	root.SetErr(c.Err)
 	root.SetFlagErrorFunc(cli.FlagError)
-	backups := backup.NewCommand(c)
-	backups.AddCommand(legacybackup.NewContinuousCommand(c), legacybackup.NewReplayCommand(c))
 	addGroup(root, "Run nodes:", serve.NewCommand(c), cluster.NewCommand(c))
 	addGroup(root, "Publish and read:",
 		publish.NewCommand(c), publish.NewHoldCommand(c), publish.NewReleaseCommand(c), refund.NewCommand(c),
@@ -129,7 +126,7 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 		apply.NewCommand(c), apply.NewDefinitionsCommand(c),
 		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), serve.NewDrainJournalCommand(c),
 		consume.NewConsumersCommand(c), erase.NewCommand(c), erase.NewErasuresCommand(c),
-		auth.NewSecretCommand(c), auth.NewTokenCommand(c), backups)
+		auth.NewSecretCommand(c), auth.NewTokenCommand(c), backup.NewCommand(c))
 	addGroup(root, "Test and measure:",
 		measure.NewDemoCommand(c), measure.NewLoadCommand(c), measure.NewVerifyCommand(c), measure.NewBenchCommand(c),
 		publish.NewSampleCommand(c))

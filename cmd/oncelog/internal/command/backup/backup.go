@@ -17,7 +17,7 @@ import (
 	"github.com/oncelog/oncelog/node/backup"
 )
 
-// NewCommand returns the command "oncelog backup", without its deprecated subcommands.
+// NewCommand returns the command "oncelog backup".
 func NewCommand(c *console.Console) *cobra.Command {
 	return cli.Parent(&cobra.Command{
 		Use:   "backup",
@@ -36,7 +36,7 @@ input, and need room for a temporary copy in $TMPDIR.`,
   oncelog backup save - | gzip >events.backup.gz
   oncelog backup nightly --dir backups
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
-	}, newSave(c), newNightly(c), newInspect(c), newRestore(c))
+	}, newSave(c), newNightly(c), newInspect(c), newRestore(c), newReplay(c))
 }
 
 // backupFile returns the file in the arguments.

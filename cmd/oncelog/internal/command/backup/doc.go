@@ -1,3 +1,2 @@
-// Package backup has "oncelog backup" with save, nightly, inspect and restore. The deprecated subcommands
-// are in package legacybackup.
+// Package backup has "oncelog backup" with save, nightly, inspect, restore and replay.
 package backup

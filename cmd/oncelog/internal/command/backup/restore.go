@@ -20,7 +20,7 @@ import (
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
-// FullBackupsFolder is where "oncelog backup continuous" keeps its full backups.
+// FullBackupsFolder is where "oncelog backup continuous" kept its full backups.
 const FullBackupsFolder = "backups"
 
 func newRestore(c *console.Console) *cobra.Command {

@@ -1,4 +1,4 @@
-package legacybackup
+package backup
 
 import (
 	"context"
@@ -11,13 +11,15 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/backup"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
 )
+
+// eventsFolder is where "oncelog backup continuous" kept its exported events, next to [FullBackupsFolder].
+const eventsFolder = "events"
 
 // replayOptions has the flags of "oncelog backup replay".
 type replayOptions struct {
@@ -27,17 +29,15 @@ type replayOptions struct {
 	skip      []uint
 }
 
-// NewReplayCommand returns the command "oncelog backup replay".
-func NewReplayCommand(c *console.Console) *cobra.Command {
+func newReplay(c *console.Console) *cobra.Command {
 	var o replayOptions
 	cmd := &cobra.Command{
 		Use:   "replay --from PLACE",
-		Short: `Deprecated: complete a restore from "backup continuous"`,
-		Long: `Deprecated: nodes with backup-to are restored exactly, and need no replay.
-
-Publish the events that "oncelog backup continuous" has exported since the
-restored backup. Each event gets its original position. The command rejects a
-cluster that wasn't restored from a backup.
+		Short: `Complete a restore from the files of "backup continuous"`,
+		Long: `Publish the events that "oncelog backup continuous", a command of 0.13.0 and
+earlier, has exported since the restored backup. Each event gets its original
+position. The command rejects a cluster that wasn't restored from a backup.
+Nodes with backup-to are restored exactly, and need no replay.
 
   1. Stop all publishers and workers, including senders of webhooks. If the
      backup's DIR has survived, copy its events/*.jsonl.gz to PLACE/events.
@@ -88,7 +88,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return err
 	}
 	defer log.Close()
-	backups, err := rclone.Remote(o.from).Join(backup.FullBackupsFolder).Names(ctx)
+	backups, err := rclone.Remote(o.from).Join(FullBackupsFolder).Names(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		replay.Skip = append(replay.Skip, uint64(id))
 	}
 	var result export.Replayed
-	err = backup.WithTemporaryDir(func(dir string) (err error) {
+	err = WithTemporaryDir(func(dir string) (err error) {
 		replay.Dir = dir
 		result, err = replay.Run(ctx)
 		return err
@@ -162,9 +162,7 @@ func checkNoThresholds(ctx context.Context, log *client.Client) error {
 	return nil
 }
 
-var errNotRestored = errors.New("the node's log doesn't come from a backup")
-
-// checkRestored returns an errNotRestored if the log was started on an empty disk. The place has backups.
+// checkRestored returns an error if the log was started on an empty disk. The place has backups.
 func checkRestored(ctx context.Context, log *client.Client, place string) error {
 	// This read waits for a node that is still starting.
 	if _, err := log.Stats(ctx, oncelog.Linearizable); err != nil {
@@ -174,6 +172,6 @@ func checkRestored(ctx context.Context, log *client.Client, place string) error 
 	if err != nil || slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Restored }) {
 		return err
 	}
-	return fmt.Errorf(`%w, although %s has backups; check --targets, or stop the node, move its data directory away, `+
-		`and run "oncelog backup restore --from %[2]s"`, errNotRestored, place)
+	return fmt.Errorf(`the node's log doesn't come from a backup, although %s has backups; check --targets, or stop the node, `+
+		`move its data directory away, and run "oncelog backup restore --from %[1]s"`, place)
 }

@@ -11,9 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -84,39 +82,11 @@ func (m *guideMachine) fail(line string) string {
 	return f.err
 }
 
-func (m *guideMachine) startContinuous(flags ...string) *backgroundCommand {
-	service := append(unitCommand(m.t, "oncelog-continuous.service", m.disk+"/continuous"), flags...)
-	return startCommand(m.t, append(replaceWord(m.t, service, "--to=", "--to="+m.place), m.args("--every 300ms")...)...)
-}
-
-// withoutProcessedAt leaves out the one field of events that a replay changes.
-func withoutProcessedAt(events string) string {
-	return regexp.MustCompile(`,"processed_at":"[^"]*"`).ReplaceAllString(events, "")
-}
-
 func (m *guideMachine) events() string { return withoutProcessedAt(m.run("events --output json")) }
 
 func (m *guideMachine) files(pattern string) []string {
 	paths, _ := filepath.Glob(filepath.Join(m.bucket, pattern))
 	return paths
-}
-
-// sell runs a service that tops up a balance and spends it, until stop is called.
-func (m *guideMachine) sell() (stop func()) {
-	ctx, cancel := context.WithCancel(m.t.Context())
-	var servers sync.WaitGroup
-	for range 3 {
-		servers.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-				if err := m.serveRequest(ctx); err != nil && ctx.Err() == nil {
-					m.t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	m.t.Cleanup(servers.Wait)
-	return func() { cancel(); servers.Wait() }
 }
 
 func (m *guideMachine) serveRequest(ctx context.Context) error {
@@ -133,20 +103,7 @@ func (m *guideMachine) serveRequest(ctx context.Context) error {
 	return err
 }
 
-func (m *guideMachine) growToThree() {
-	cluster, err := m.log.Cluster(m.t.Context())
-	require.NoError(m.t, err)
-	for _, name := range []string{"n2", "n3"} {
-		args := append(serveArgs(m.disk+"/"+name), "--name", name, "--join", cluster.Nodes[0].GossipAddr)
-		m.nodes = append(m.nodes, startCommand(m.t, args...))
-	}
-	require.Eventually(m.t, func() bool {
-		cluster, _ := m.log.Cluster(m.t.Context())
-		return cluster.Voters == 3
-	}, time.Minute, 100*time.Millisecond)
-}
-
-func TestAContinuousBackupSurvivesTwoLosses(t *testing.T) {
+func TestReplaysSurviveTwoLosses(t *testing.T) {
 	t.Parallel()
 	m := newGuideMachine(t, "s3")
 	var exported, totals string
@@ -158,21 +115,19 @@ func TestAContinuousBackupSurvivesTwoLosses(t *testing.T) {
 		require.Contains(t, m.run("meter show wallet --output csv"),
 			fmt.Sprintf("acme,%d,%d,%d,%[3]d", uses, 3*uses, 50*grants-3*uses))
 	}
+	m.run("meter create wallet --topic usage --sum usd --by customer --grants grant")
 	for loss := range 2 {
-		continuous := m.startContinuous()
-		continuous.out.Find(t, `saved `)
-		if loss == 0 {
-			m.run("meter create wallet --topic usage --sum usd --by customer --grants grant")
-			continuous.out.Find(t, `(?s)saved .*saved `)
-		} else {
-			m.growToThree()
+		if loss > 0 {
+			m.export("--replayed")
 		}
-		stop, before := m.sell(), len(m.files("events/*.gz"))
-		require.Eventually(t, func() bool { return t.Failed() || len(m.files("events/*.gz")) >= before+4 }, 2*time.Minute, 10*time.Millisecond)
-		require.Equal(t, cli.ExitGood, continuous.end())
-		stop()
+		m.backUp()
+		for range 2 {
+			for range 10 {
+				require.NoError(t, m.serveRequest(t.Context()))
+			}
+			m.export()
+		}
 		require.NoError(t, m.serveRequest(t.Context())) // so at least one event is lost
-		require.Equal(t, "success", lastOutcome(t, m.url, `oncelog_export_last_(\w+)_timestamp_seconds{export="continuous"}`))
 
 		exported = withoutProcessedAt(exportedText(t, m.bucket+"/events"))
 		require.True(t, strings.HasPrefix(m.events(), exported), "the bucket has each event once")
@@ -182,7 +137,7 @@ func TestAContinuousBackupSurvivesTwoLosses(t *testing.T) {
 		t.Logf("loss %d: %d events are back from %d files", loss+1, strings.Count(exported, "\n"), len(m.files("events/*.gz")))
 	}
 	// The first log's backup still works, with the files of both logs.
-	m.restore(filepath.Base(m.files("backups/*.backup")[1]))
+	m.restore(filepath.Base(m.files("backups/*.backup")[0]))
 	requireAllIsBack()
 }
 
@@ -193,9 +148,9 @@ func (m *guideMachine) publish(ids ...int) {
 	}
 }
 
-// export and backUp are the two steps of the continuous backup.
-func (m *guideMachine) export() {
-	m.run("export --dir " + m.disk + "/continuous/events --move-to " + m.bucket + "/events")
+// export and backUp write the files of "oncelog backup continuous", which ran the same two steps.
+func (m *guideMachine) export(flags ...string) {
+	m.run("export --dir " + m.disk + "/continuous/events --move-to " + m.bucket + "/events " + strings.Join(flags, " "))
 }
 
 func (m *guideMachine) backUp() {
@@ -261,10 +216,6 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 	m.lose()
 	m.start() // without a restore, by mistake
 	require.Contains(t, m.fail(m.guide("replay")), "the node's log doesn't come from a backup")
-	continuous := m.startContinuous()
-	continuous.err.Find(t, `(?s)(doesn't come from a backup.*){2}`)
-	continuous.end()
-	require.Len(t, m.files("backups/*"), 1)
 
 	m.restore()
 	require.Contains(t, m.fail(m.guide("replay")+"/typo"), "check --from")
@@ -272,9 +223,6 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 	m.run("meter thresholds calls --notices billing --total 1")
 	m.run(captured(t, `run "oncelog (meter thresholds .*?)"`, m.fail(m.guide("replay")))[0])
 	require.Equal(t, "Published 0 events after position 1. The log ends at position 1.\n", m.run(m.guide("replay")))
-	continuous = m.startContinuous()
-	continuous.out.Find(t, "saved ")
-	require.Equal(t, cli.ExitGood, continuous.end())
 }
 
 func TestABackupThatIsNewerThanTheLastExport(t *testing.T) {
@@ -285,22 +233,14 @@ func TestABackupThatIsNewerThanTheLastExport(t *testing.T) {
 	m.publish(2)
 	m.backUp()
 
-	m.lose()
-	m.start() // without a restore, by mistake
-	continuous := m.startContinuous()
-	continuous.err.Find(t, `(?s)(run "oncelog backup replay" first.*){2}`)
-	continuous.end()
 	backups := m.files("backups/*")
-	require.Len(t, backups, 1, "the empty log must not supply the newest backup")
 
 	m.lose()
 	require.NoError(t, os.WriteFile(m.bucket+"/backups/2999-01-01T040000Z.backup", []byte("cut off"), 0o600))
 	require.Regexp(t, `(?s)2999-01-01T040000Z.backup: .*the name of an older backup`, do(t, "", strings.Fields(m.guide("restore"))...).err)
 	m.restore(filepath.Base(backups[0]))
 	require.Contains(t, m.run(m.guide("replay")), "Published 0 events after position 2.")
-	continuous = m.startContinuous("--output", "json")
-	requireJSON(t, continuous.out.Find(t, `(?s).*}\n`), "backup continuous")
-	require.Equal(t, cli.ExitGood, continuous.end())
+	m.export("--replayed")
 	require.Equal(t, m.events(), withoutProcessedAt(exportedText(t, m.bucket+"/events")))
 }
 
@@ -313,10 +253,8 @@ func TestANewBackupCoversWhatRetentionRemovedTooEarly(t *testing.T) {
 	m.publish(2, 3)
 	m.run("retention set usage --max-events 1")
 	await(t, cli.ExitFailed, "retention", m.args("get 2")...)
-	continuous := m.startContinuous()
-	continuous.err.Find(t, "warning: retention has removed events")
-	continuous.out.Find(t, "saved ")
-	continuous.end()
+	m.export("--accept-gap")
+	m.backUp()
 
 	m.restore()
 	require.Contains(t, m.run(m.guide("replay")), "The log ends at position 3.")
@@ -341,78 +279,6 @@ func TestOtherExportsContinueAfterAReplay(t *testing.T) {
 	m.run(hourly + " --replayed")
 	m.run(hourly)
 	require.Equal(t, m.events(), withoutProcessedAt(exportedText(t, lake)))
-}
-
-func TestAContinuousBackupCopiesTheLastEventsWhenItStops(t *testing.T) {
-	t.Parallel()
-	m := newGuideMachine(t, "disk")
-	hourly := m.args("backup continuous --every 1h --dir " + m.disk + "/continuous --to " + m.place)
-	m.publish(1)
-	continuous := startCommand(t, hourly...)
-	continuous.out.Find(t, "saved ")
-	m.publish(2)
-	events := m.events()
-	m.run("erase 1 --yes")
-	require.Equal(t, cli.ExitGood, continuous.end())
-	require.Equal(t, events, withoutProcessedAt(exportedText(t, m.bucket+"/events")))
-	require.Contains(t, continuous.err.String(), "a backup is still due")
-	require.NotContains(t, m.nodes[0].err.String(), "code=forbidden")
-
-	continuous = startCommand(t, hourly...)
-	continuous.out.Find(t, "saved ")
-	m.nodes[0].end()
-	require.Equal(t, cli.ExitFailed, continuous.end())
-	require.Contains(t, continuous.err.String(), "the last events may have no copy")
-}
-
-func TestAPlaceThatLosesFilesGetsANewBackup(t *testing.T) {
-	t.Parallel()
-	m := newGuideMachine(t, "disk")
-	m.publish(1)
-	continuous := m.startContinuous()
-	continuous.out.Find(t, "saved ")
-	for i, folder := range []string{"/events", "/backups"} {
-		require.NoError(t, os.Rename(m.bucket+folder, t.TempDir()+folder))
-		continuous.err.Find(t, `warning: \S+`+folder+` has lost`)
-		continuous.out.Find(t, fmt.Sprintf(`(?s)(saved .*){%d}`, i+2))
-	}
-	m.publish(2)
-	require.Equal(t, cli.ExitGood, continuous.end())
-	require.Equal(t, 2, strings.Count(continuous.err.String(), "has lost"))
-	events := m.events()
-	m.restore()
-	m.run(m.guide("replay"))
-	require.Equal(t, events, m.events())
-}
-
-func TestWhatAReplayWouldUndoStartsABackup(t *testing.T) {
-	t.Parallel()
-	clitest.RequireRclone(t)
-	dir := t.TempDir()
-	save := func(name string, args ...string) string {
-		require.NoError(t, os.WriteFile(dir+name, []byte(good(t, "", args...)), 0o600))
-		return dir + name
-	}
-	secret := dir + "/secret"
-	good(t, "", "secret", "new", secret)
-	node := startCommand(t, append(serveArgs(dir+"/n1"), "--cluster-secret-file", secret)...)
-	flags := []string{
-		"--targets", node.err.Find(t, `serves (https://[0-9.:]+);`), "--timeout", "1m",
-		"--ca-file", save("/ca", "secret", "ca", secret), "--token-file", save("/token", "secret", "token", secret),
-	}
-	args := func(line string) []string { return append(strings.Fields(line), flags...) }
-	good(t, "", args("meter create calls --topic usage --by customer")...)
-	good(t, "", args(`publish --topic usage {"customer":"acme"}`)...)
-	var token struct{ ID string }
-	require.NoError(t, json.Unmarshal([]byte(good(t, "", args("token create shop --can publish --json")...)), &token))
-
-	continuous := startCommand(t, args("backup continuous --every 300ms --dir "+dir+"/continuous --to "+t.TempDir())...)
-	continuous.out.Find(t, "saved ")
-	for i, change := range []string{"erase 1 --yes", "meter forget calls --where customer=acme --yes", "token revoke " + token.ID} {
-		good(t, "", args(change)...)
-		continuous.out.Find(t, fmt.Sprintf(`(?s)(saved .*){%d}`, i+2))
-	}
-	require.Equal(t, cli.ExitGood, continuous.end())
 }
 
 func TestAReplayNoticesAnEarlyEventThatWasErased(t *testing.T) {

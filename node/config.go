@@ -182,9 +182,8 @@ type Config struct {
 	disk    func(raftlog.Store) raftlog.Store
 	appends func(*raftlog.Log) raft.LogStore
 	store   func(*store.Options)
-	// journal changes the configuration of the Raft log's journal. probation replaces the constant of that name.
-	journal   func(*journal.Config)
-	probation time.Duration
+	// journal changes the configuration of the Raft log's journal.
+	journal func(*journal.Config)
 	// purgePause and purgePatience are the eraser's Pause and Patience.
 	purgePause, purgePatience time.Duration
 	// lastCopyTimeout replaces the constant of that name.
@@ -221,7 +220,6 @@ func (c Config) withDefaults() Config {
 	c.BackupFullEvery = cmp.Or(c.BackupFullEvery, 24*time.Hour)
 	c.BackupKeep = cmp.Or(c.BackupKeep, 7*24*time.Hour)
 	c.lastCopyTimeout = cmp.Or(c.lastCopyTimeout, lastCopyTimeout)
-	c.probation = cmp.Or(c.probation, probation)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
 	c.purgePause = cmp.Or(c.purgePause, time.Minute)
 	c.purgePatience = cmp.Or(c.purgePatience, time.Hour)

@@ -225,11 +225,8 @@ func TestTheAdviceForADamagedJournalLosesNothing(t *testing.T) {
 	u := unplug(t, true, false)
 	c := u.with(t, garbledRecord("moved"))
 	_, verdict := Verify(t.Context(), c.DataDir, nil)
-	_, refusal := DrainJournal(c.DataDir)
-	for _, err := range []error{refusal, verdict} {
-		require.ErrorContains(t, err, "start the node with this version")
-		require.NotContains(t, err.Error(), "empty directory")
-	}
+	require.ErrorContains(t, verdict, "start the node with this version")
+	require.NotContains(t, verdict.Error(), "empty directory")
 	n := start(t, c)
 	require.NoError(t, u.recovers(t, n))
 	require.NoError(t, n.Close())
@@ -241,8 +238,9 @@ func TestASingleNodeMissesNoJournalThatItHasDrained(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")
 	crashWithJournal(t, c)
-	_, err := DrainJournal(c.DataDir)
-	require.NoError(t, err)
+	n := start(t, c)
+	awaitJournal(t, n)
+	require.NoError(t, n.Close())
 	invert(func(b []byte) int { return boltFile(b).meta() + boltTxAt })(t, filepath.Join(c.DataDir, raftlog.File), "")
 	requireEventSurvived(t, start(t, c))
 }

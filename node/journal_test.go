@@ -32,7 +32,7 @@ func awaitJournal(t *testing.T, n *Node) {
 
 func journalOf(c Config) string { return filepath.Join(c.DataDir, raftlog.JournalFile) }
 
-// requireNoJournal checks that earlier versions can open the directory of a stopped node.
+// requireNoJournal checks that a stopped node has drained its journal.
 func requireNoJournal(t *testing.T, c Config) {
 	t.Helper()
 	identity, err := os.ReadFile(filepath.Join(c.DataDir, datadir.IdentityFile))
@@ -93,47 +93,18 @@ func TestAStopAfterAnErrorLeavesNoJournal(t *testing.T) {
 	requireNoJournal(t, c)
 }
 
-func TestDrainJournal(t *testing.T) {
-	t.Parallel()
-	c := testNode(t, "alone")
-	crashWithJournal(t, c)
-	for _, want := range []bool{true, false} {
-		found, err := DrainJournal(c.DataDir)
-		require.NoError(t, err)
-		require.Equal(t, want, found)
-		requireNoJournal(t, c)
-	}
-	requireEventSurvived(t, start(t, c))
-	_, err := DrainJournal(c.DataDir)
-	require.ErrorIs(t, err, ErrDirectoryInUse)
-}
-
-// An earlier version couldn't see the damage anymore.
-func TestDrainJournalRefusesADamagedOne(t *testing.T) {
-	t.Parallel()
-	c := testNode(t, "alone")
-	crashWithJournal(t, c)
-	require.NoError(t, os.Truncate(journalOf(c), 1<<20))
-	_, err := DrainJournal(c.DataDir)
-	require.ErrorIs(t, err, oncelog.ErrCorrupt)
-	require.ErrorContains(t, err, journalOf(c)+" has 1048576 bytes")
-	require.FileExists(t, journalOf(c))
-}
-
 // Someone mixes up the files of two nodes. That must cost nothing once the right file is back.
 func TestAnotherNodesLogLeavesTheJournalAlone(t *testing.T) {
 	t.Parallel()
 	c, other := testNode(t, "alone"), testNode(t, "alone")
 	crashWithJournal(t, c)
-	crashWithJournal(t, other)
-	_, err := DrainJournal(other.DataDir)
-	require.NoError(t, err)
+	n := start(t, other)
+	awaitReady(t, n)
+	require.NoError(t, n.Close())
 	own, theirs := filepath.Join(c.DataDir, raftlog.File), filepath.Join(other.DataDir, raftlog.File)
 	require.NoError(t, errors.Join(os.Rename(own, own+".aside"), os.Rename(theirs, own)))
 
-	_, err = DrainJournal(c.DataDir)
-	require.ErrorIs(t, err, oncelog.ErrCorrupt)
-	_, err = New(c)
+	_, err := New(c)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.NoError(t, os.Rename(own+".aside", own))
 	requireEventSurvived(t, start(t, c))
@@ -153,27 +124,17 @@ func TestDisableJournalStillReplaysOne(t *testing.T) {
 	})
 }
 
-func TestAfterAnUpgradeTheJournalWaitsForAHealthyNode(t *testing.T) {
+func TestTheJournalWaitsForRoomOnTheDisk(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		c := testNode(t, "format-1")
-		c.DataDir, c.probation = firstFormat(t), time.Second
+		c.DataDir = firstFormat(t)
 		var free atomic.Uint64
 		c.free = func() (uint64, error) { return free.Load(), nil }
 		n := start(t, c)
-		require.Never(t, func() bool { return usesJournal(n) }, 2*c.probation, 10*time.Millisecond, "the disk is full")
-		require.NoError(t, n.Crash())
-		requireNoJournal(t, c)
-
+		require.Never(t, func() bool { return usesJournal(n) }, 20*journalPoll, 10*time.Millisecond)
 		free.Store(1 << 40)
-		begun := time.Now()
-		n = start(t, c)
 		awaitJournal(t, n)
-		require.Greater(t, time.Since(begun), c.probation)
-		require.NoError(t, n.Close())
-
-		c.probation = time.Hour // it's only for the first time
-		awaitJournal(t, start(t, c))
 	})
 }
 

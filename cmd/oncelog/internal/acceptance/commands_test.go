@@ -65,7 +65,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 
 	// These commands need several nodes, a stopped one, a secret, rclone or a database, so their own tests decode their JSON.
 	checked := []string{
-		"bench", "demo", "leave", "drain-journal", "token create", "token list", "token revoke",
+		"bench", "demo", "leave", "token create", "token list", "token revoke",
 		"backup replay", "backup restore", "relay status",
 	}
 	for _, tc := range [][2]string{

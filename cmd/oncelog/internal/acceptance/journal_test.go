@@ -8,33 +8,25 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
-func TestDrainJournal(t *testing.T) {
+func TestDoctorAndVerifyAcceptTheJournalOfACrash(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const free = "127.0.0.1:0"
 	dir := t.TempDir()
-	drain := []string{"drain-journal", "--data-dir", dir}
-	require.Equal(t, cli.ExitUsage, do(t, "", "drain-journal").status)
-	require.Contains(t, do(t, "", drain...).err, "isn't the data directory of a node")
-
 	n, err := node.New(node.Config{DataDir: dir, HTTPAddr: free, RaftAddr: free, GossipAddr: free, Temporary: true})
 	require.NoError(t, err)
 	testenv.Eventually(t, func() bool {
 		_, err := os.Stat(filepath.Join(dir, raftlog.JournalFile))
 		return err == nil
 	}, time.Minute, 10*time.Millisecond)
-	require.Contains(t, do(t, "", drain...).err, "stop the node")
 	require.NoError(t, n.Crash())
 
 	doctor := do(t, "", "doctor", "--data-dir", dir, "--http-addr", free, "--raft-addr", free, "--gossip-addr", free)
 	require.Contains(t, doctor.out, "with the journal of a crash")
 	good(t, "", "verify", "--data-dir", dir)
-	require.JSONEq(t, `{"drained": true}`, good(t, "", append(drain, "--output", "json")...))
-	require.Contains(t, good(t, "", drain...), "has no journal")
 }

@@ -22,6 +22,7 @@ var hints = map[string]string{
 	"oncelog cluster status": statusHint,
 	"oncelog count":          `"oncelog aggregate" counts events`,
 	"oncelog replay":         `"oncelog consumers --help" shows how to process events again`,
+	"oncelog drain-journal":  "it was removed: a start and a normal stop drain the journal",
 	"oncelog meter list":     metersHint,
 	"oncelog meter ls":       metersHint,
 	"oncelog get --id":       `name the event in arguments, as in "oncelog get 40061" or "oncelog get order A1"`,
@@ -37,7 +38,7 @@ var hints = map[string]string{
 // destructive has the commands that remove something, move money, or override a safeguard. Someone who wanted
 // something else might run a suggestion without reading its help.
 var destructive = []string{
-	"confirm", "dismiss", "drain-journal", "erase", "forget", "leave", "refund", "release", "remove", "repair", "replay",
+	"confirm", "dismiss", "erase", "forget", "leave", "refund", "release", "remove", "repair", "replay",
 	"restore", "revoke", "seek", "unfence",
 }
 

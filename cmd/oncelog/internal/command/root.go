@@ -124,7 +124,7 @@ its settings are invalid. "oncelog apply --check" exits with 3 for a difference.
 		admin.NewStatusCommand(c), admin.NewAuditCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
 		admin.NewUnfenceCommand(c), admin.NewDismissCommand(c), admin.NewSchemaCommand(c), admin.NewRetentionCommand(c),
 		apply.NewCommand(c), apply.NewDefinitionsCommand(c),
-		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), serve.NewDrainJournalCommand(c),
+		serve.NewDoctorCommand(c), serve.NewConfigCommand(c),
 		consume.NewConsumersCommand(c), erase.NewCommand(c), erase.NewErasuresCommand(c),
 		auth.NewSecretCommand(c), auth.NewTokenCommand(c), backup.NewCommand(c))
 	addGroup(root, "Test and measure:",

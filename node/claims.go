@@ -1,24 +1,19 @@
 package node
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // prepareClaim returns the command to log for a batch that claims events.
-func (n *Node) prepareClaim(ctx context.Context, command []byte, b raftfsm.Batch) ([]byte, error) {
+func (n *Node) prepareClaim(command []byte, b raftfsm.Batch) ([]byte, error) {
 	if _, err := n.group.Leads(); err != nil {
 		return nil, err // before that, the state machine may not have applied a recovery
 	}
-	skip, err := n.consumers.MustSkipClaims(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
-	}
-	if !skip {
+	// After a recovery, a worker may still have a claim that only the lost nodes knew. The numbers of claims then
+	// jump ahead, so that its report doesn't count for another worker's claim.
+	if !n.group.FSM.RepeatsClaims() {
 		return command, nil
 	}
 	b.Operations = slices.Insert(b.Operations, 0, raftfsm.NewSkipClaims())

@@ -11,8 +11,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// asCluster returns the cluster as this node's parts see it. The result looks up the proposer, the
-// gate and the monitor at each call, so a part can be created before they exist.
+// asCluster returns the cluster as this node's parts see it. The result looks up the proposer
+// and the monitor at each call, so a part can be created before they exist.
 func (n *Node) asCluster() part.Cluster { return delegate{n} }
 
 // delegate implements [part.Cluster]. It is a type of its own so that its methods don't become
@@ -29,13 +29,6 @@ func (d delegate) Propose(ctx context.Context, operations ...raftfsm.Operation) 
 }
 
 func (d delegate) CatchUp(ctx context.Context) error { return d.n.prepare(ctx, oncelog.Linearizable) }
-
-func (d delegate) Knows(ctx context.Context, kind raftfsm.Kind) error {
-	if err := d.n.checkOpen(oncelog.ErrNotApplied); err != nil {
-		return err
-	}
-	return d.n.gate.Check(ctx, kind)
-}
 
 func (d delegate) Answers() map[uuid.UUID]membership.Answer { return d.n.monitor.Answers() }
 

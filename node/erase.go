@@ -23,14 +23,12 @@ func (n *Node) newEraser() *erase.Eraser {
 // nodes have begun to purge them from their files. by names who asked for it. Retrying is safe.
 //
 // The error is an [*oncelog.CursorAheadError] if the request is for another log or for a position
-// after the newest event, an [oncelog.ErrInvalid] if it exceeds a limit, or an
-// [oncelog.ErrNotReady] while a node runs an earlier version. Nothing is erased in these cases.
+// after the newest event, or an [oncelog.ErrInvalid] if it exceeds a limit. Nothing is erased in these cases.
 func (n *Node) Erase(ctx context.Context, e oncelog.Erasure, by string) (oncelog.Erased, error) {
 	return n.eraser.Erase(ctx, e, by)
 }
 
 // Erasures returns the last erasures, and the nodes whose files may still contain erased events.
-// The error is an [oncelog.ErrNotReady] while a node runs an earlier version.
 func (n *Node) Erasures(ctx context.Context) (oncelog.Erasures, error) { return n.eraser.Erasures(ctx) }
 
 // IsErased reports whether this node has applied the erasure of the event at a position.

@@ -62,7 +62,7 @@ func (n *Node) propose(ctx context.Context, command []byte, from uuid.UUID) ([]s
 		}
 	}
 	if hasOperation(&b, raftfsm.TakeLanes) {
-		if command, err = n.prepareClaim(ctx, command, b); err != nil {
+		if command, err = n.prepareClaim(command, b); err != nil {
 			return nil, err
 		}
 	}

@@ -51,8 +51,7 @@ func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []
 			invalid.What = "hold"
 		}
 	}()
-	// The leader checks this too, but a batch that it keeps rejecting would hold up this node's events.
-	if err := n.asCluster().Knows(ctx, raftfsm.KindHolds); err != nil {
+	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
 		return nil, err
 	}
 	events := wire.EventsOf(holds)

@@ -50,10 +50,6 @@ func NewErasure(e ErasurePlan) Operation {
 	return Operation{Code: EraseEvents, Argument: append(argument, encodeList(e.Events)...)}
 }
 
-// KindOfNotes is the kind that a node must know to purge holds and refused events after a
-// [NewErasureNote]. Earlier versions list the note, but may keep them for a member that is behind.
-const KindOfNotes = KindHolds
-
 // NewErasureNote returns an erasure of no events. It adds what was done to [Erasures.Recent], in front of
 // the reason, and purges all holds and refused events from the Raft logs.
 func NewErasureNote(what, by, reason string) Operation {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -102,29 +101,6 @@ func TestNothingIsKeptOfARemovedConsumer(t *testing.T) {
 	require.Len(t, k.lags, 1)
 	k.changed([]string{"c"}) // the state no longer contains it
 	require.Empty(t, k.lags)
-}
-
-// Nodes with an earlier version would stop at the jump. A node that hasn't heard from all others
-// can't know their versions, so it waits.
-func TestClaimNumbersJumpAheadOnceAllNodesKnowIt(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t)
-	k.nodesKnow(0)
-	old := uuid.New()
-	k.apply(raft.LogCommand, raftfsm.EncodeOpen(old))
-	must, err := k.MustSkipClaims(t.Context())
-	require.NoError(t, err)
-	require.False(t, must, "the cluster was not recovered")
-
-	k.apply(raft.LogCommand, raftfsm.EncodeOpen(raftfsm.Successor(old, k.FSM.Configuration())))
-	_, err = k.MustSkipClaims(t.Context())
-	require.ErrorIs(t, err, oncelog.ErrNotReady)
-	for kind, want := range map[raftfsm.Kind]bool{raftfsm.KindConsumers: false, raftfsm.KindRetries: true} {
-		k.nodesKnow(kind)
-		must, err = k.MustSkipClaims(t.Context())
-		require.NoError(t, err)
-		require.Equal(t, want, must)
-	}
 }
 
 // A worker that missed a response retries its ack, and then waits for events. While it waits, other

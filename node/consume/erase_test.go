@@ -68,11 +68,13 @@ func TestALaneContinuesAfterAnErasedEvent(t *testing.T) {
 			require.Greater(l.t, l.FSM.Erasures().Index, erasure, "the reason is in the Raft log, which needs another purge")
 		},
 	} {
-		for version, kind := range map[string]raftfsm.Kind{"": raftfsm.LatestKind, ", with a consumer of an earlier version": raftfsm.KindConsumers} {
+		for version, isOld := range map[string]bool{"": false, ", with a consumer of an earlier version": true} {
 			t.Run(name+version, func(t *testing.T) {
 				t.Parallel()
 				l := newKeeper(t)
-				l.nodesKnow(kind)
+				if isOld {
+					l.putUntracked(oncelog.ConsumerSettings{Lanes: 1})
+				}
 				l.put(oncelog.ConsumerSettings{Lanes: 1})
 				l.publish("a", "a", "a")
 				claim, ids := l.claim(oncelog.ClaimRequest{})

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/internal/gate"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -50,24 +50,12 @@ func newKeeper(t *testing.T) *lonely {
 		AnswersFunc: func() map[uuid.UUID]membership.Answer { return make(map[uuid.UUID]membership.Answer) },
 	}
 	l.Keeper = &Keeper{Cluster: &l.fake, FSM: fsm, Store: s, Self: own}
-	l.nodesKnow(raftfsm.LatestKind)
 	l.Start()
 	l.readTime = time.Minute // the machine may be busy
 	t.Cleanup(l.Stop)
 	members := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(own.String()), Address: "127.0.0.1:7000"}}}
 	l.apply(raft.LogConfiguration, raft.EncodeConfiguration(members))
 	return l
-}
-
-// nodesKnow sets the latest kind of command that the nodes know. With 0, they don't respond.
-func (l *lonely) nodesKnow(latest raftfsm.Kind) {
-	answers := make(map[uuid.UUID]membership.Status)
-	if latest > 0 {
-		answers[l.Self] = membership.Status{Commands: uint8(latest)}
-	}
-	l.fake.MembersFunc = func() map[uuid.UUID]string { return map[uuid.UUID]string{l.Self: "n1"} }
-	l.fake.AskMembersFunc = func(context.Context) map[uuid.UUID]membership.Status { return answers }
-	l.fake.KnowsFunc = (&gate.Gate{FSM: l.FSM, Roster: &l.fake}).Check
 }
 
 func (l *lonely) apply(kind raft.LogType, data []byte) any {
@@ -159,4 +147,10 @@ func (l *lonely) claim(r oncelog.ClaimRequest) (number uint64, ids []uint64) {
 		ids = append(ids, e.ID)
 	}
 	return got.Claim, ids
+}
+
+// putUntracked creates the consumer as an early version did, without tracking its failing events.
+func (l *lonely) putUntracked(s oncelog.ConsumerSettings) {
+	_, err := l.operate(l.t.Context(), raftfsm.NewPutConsumer(consumer.Put{Name: "c", Settings: s}))
+	require.NoError(l.t, err)
 }

@@ -2,12 +2,10 @@ package consume
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -28,11 +26,6 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 	}
 	if c.IsBlocked() && !d.dead {
 		return o, nil
-	}
-	if d.dead {
-		if err := k.Cluster.Knows(ctx, raftfsm.KindRetries); err != nil {
-			return o, fmt.Errorf("%w, so dead letters can't be retried yet", err)
-		}
 	}
 	if c.RedeliveryClaims(d.member, k.now()) >= consumer.MaxRedeliveryClaims {
 		return o, nil // the state machine wouldn't grant another claim

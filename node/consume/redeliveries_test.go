@@ -137,24 +137,10 @@ func TestDeadLettersAreRetriedOnRequest(t *testing.T) {
 // While a node runs an earlier version, a new consumer gets that version's limit of attempts,
 // because that node would stop at an entry without a limit. A node that hasn't heard from all
 // others can't know their versions.
-func TestNoLimitOnlyOnceAllNodesKnowIt(t *testing.T) {
+func TestAnEarlyConsumerKeepsItsLimitUntilItIsLifted(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t)
-	k.nodesKnow(raftfsm.KindConsumers)
-	k.put(oncelog.ConsumerSettings{})
-	require.Equal(t, 5, k.state().MaxAttempts)
-	_, _, err := k.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{MaxAttempts: oncelog.NoLimit})
-	require.ErrorIs(t, err, oncelog.ErrNotReady)
-	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m", Dead: true})
-	require.ErrorIs(t, err, oncelog.ErrNotReady)
-
-	k.nodesKnow(0)
-	_, _, err = k.PutConsumer(t.Context(), "new", oncelog.ConsumerSettings{})
-	require.ErrorIs(t, err, oncelog.ErrNotReady)
-	_, _, err = k.PutConsumer(t.Context(), "new", oncelog.ConsumerSettings{MaxAttempts: 5})
-	require.NoError(t, err)
-
-	k.nodesKnow(raftfsm.KindRetries)
+	k.putUntracked(oncelog.ConsumerSettings{})
 	k.put(oncelog.ConsumerSettings{})
 	require.Equal(t, 5, k.state().MaxAttempts, "an existing consumer keeps its limit")
 	k.put(oncelog.ConsumerSettings{MaxAttempts: oncelog.NoLimit})

@@ -98,10 +98,7 @@ func TestConditionsAreChecked(t *testing.T) {
 		require.ErrorAs(t, put("a=1", wrong), &invalid, wrong)
 		require.Equal(t, "/where/1", invalid.Fields[0].Pointer)
 	}
-	l.nodesKnow(raftfsm.KindMeters)
-	require.ErrorIs(t, put("a=1"), oncelog.ErrNotReady)
 	require.Empty(t, l.FSM.Consumers().All())
-	require.NoError(t, put(), "without conditions, earlier versions know everything")
 }
 
 // The store can't tell whether removed events were for a consumer. So a worker that waits for a rare

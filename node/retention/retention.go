@@ -86,40 +86,17 @@ func (t *Trimmer) All(ctx context.Context) ([]oncelog.RetentionRule, error) {
 }
 
 // Set sets the rule for a topic or a prefix. A rule that was resting becomes active. The error is an
-// [oncelog.ErrInvalid] if the rule is invalid, an [oncelog.ErrRefused] if there are too many rules,
-// and an [oncelog.ErrNotReady] if a node's version doesn't know such rules.
+// [oncelog.ErrInvalid] if the rule is invalid, and an [oncelog.ErrRefused] if there are too many rules.
 func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 	if err := rule.Validate(); err != nil {
 		return err
 	}
 	rule.Resting = false
-	set := raftfsm.NewRetention(rule)
-	if feature, isNew := newFeatures[set.Kind()]; isNew {
-		// The leader checks this, too, but its rejection would be retried until the request times out.
-		if err := t.Cluster.Knows(ctx, set.Kind()); err != nil {
-			return fmt.Errorf("%w, so a rule can't %s yet", err, feature)
-		}
-		// Earlier versions stop at an entry of this kind even if it's rejected.
-		all, err := t.All(ctx)
-		if err != nil {
-			return err
-		}
-		replaces := slices.ContainsFunc(all, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
-		if len(all) >= raftfsm.MaxRules && !replaces {
-			return errTooManyRules
-		}
-	}
-	_, err := t.Cluster.Propose(ctx, set)
+	_, err := t.Cluster.Propose(ctx, raftfsm.NewRetention(rule))
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
 		return errTooManyRules
 	}
 	return err
-}
-
-// newFeatures describes what a rule does if it needs a kind of command that not all versions know.
-var newFeatures = map[raftfsm.Kind]string{
-	raftfsm.KindFilters: "name a prefix or keep events forever",
-	raftfsm.KindEras:    "let keys expire",
 }
 
 var errTooManyRules = fmt.Errorf("%w: %w: remove one, or use one rule for a prefix such as usage.*",

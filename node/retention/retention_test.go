@@ -41,7 +41,6 @@ func (l *fakeLog) trimmer() *Trimmer {
 	}
 	return &Trimmer{
 		Cluster: &part.Funcs{
-			KnowsFunc: func(context.Context, raftfsm.Kind) error { return nil },
 			ProposeFunc: func(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
 				l.mu.Lock()
 				defer l.mu.Unlock()

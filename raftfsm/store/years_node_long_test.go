@@ -256,9 +256,8 @@ func (n *agingNode) Propose(_ context.Context, operations ...raftfsm.Operation) 
 	return result.Outcomes[0].ID, result.Err
 }
 
-func (*agingNode) CatchUp(context.Context) error             { return nil }
-func (*agingNode) Knows(context.Context, raftfsm.Kind) error { return nil }
-func (*agingNode) Members() map[uuid.UUID]string             { return map[uuid.UUID]string{agingSelf: "n1"} }
+func (*agingNode) CatchUp(context.Context) error { return nil }
+func (*agingNode) Members() map[uuid.UUID]string { return map[uuid.UUID]string{agingSelf: "n1"} }
 
 func (*agingNode) Answers() map[uuid.UUID]membership.Answer {
 	return make(map[uuid.UUID]membership.Answer)

@@ -56,7 +56,7 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 	if err := r.Validate(); err != nil {
 		return done, err
 	}
-	if err := e.ready(ctx); err != nil {
+	if err := e.Cluster.CatchUp(ctx); err != nil {
 		return done, err
 	}
 	events, err := e.plan(ctx, &r)
@@ -93,22 +93,8 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 
 // purgeRefused has all nodes purge the holds and refused events from their Raft logs.
 func (e *Eraser) purgeRefused(ctx context.Context, by, reason string) error {
-	if err := e.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
-		return fmt.Errorf("%w, so refused events can't be purged yet", err)
-	}
 	_, err := e.Cluster.Propose(ctx, raftfsm.NewErasureNote("purged holds and refused events", by, reason))
 	return err
-}
-
-// ready returns an error unless all nodes know erasures and this node has caught up.
-func (e *Eraser) ready(ctx context.Context) error {
-	if err := e.Cluster.CatchUp(ctx); err != nil {
-		return err
-	}
-	if err := e.Cluster.Knows(ctx, raftfsm.KindErasures); err != nil {
-		return fmt.Errorf("%w, so events can't be erased yet", err)
-	}
-	return nil
 }
 
 // plan returns the events that a request erases or purges.

@@ -22,7 +22,7 @@ func (e *Eraser) IsPending() bool { return e.Purged() < e.Group.FSM.PurgeDue() }
 // Erasures describes the log's erasures. A node that doesn't respond is pending, unless it has
 // reported the last purge to this node before.
 func (e *Eraser) Erasures(ctx context.Context) (oncelog.Erasures, error) {
-	if err := e.ready(ctx); err != nil {
+	if err := e.Cluster.CatchUp(ctx); err != nil {
 		return oncelog.Erasures{}, err
 	}
 	all := e.Group.FSM.Erasures()

@@ -35,10 +35,10 @@ func (e *Eraser) purgeRetries(ctx context.Context) {
 //
 // Until a stored event is erased, an entry that starts a purge is listed among the erasures, where it would
 // soon displace people's requests. So this node then purges its Raft log without such an entry, and the
-// others follow it. A node of version 0.4.0 doesn't follow, but it notices the retries itself.
+// others follow it.
 func (e *Eraser) startPurge(ctx context.Context) error {
 	fsm := e.Group.FSM
-	if fsm.Erasures().Count > 0 || e.hasMemberBeforeNotes() {
+	if fsm.Erasures().Count > 0 {
 		_, err := e.Cluster.Propose(ctx, fsm.NewPurge())
 		return err
 	}
@@ -50,18 +50,6 @@ func (e *Eraser) startPurge(ctx context.Context) error {
 		e.unlisted.Store(due)
 	}
 	return err
-}
-
-// hasMemberBeforeNotes reports whether a member is known to run a version that doesn't notice retries of
-// refused events.
-func (e *Eraser) hasMemberBeforeNotes() bool {
-	answers := e.Cluster.Answers()
-	for id := range e.Cluster.Members() {
-		if a := answers[id]; !a.At.IsZero() && raftfsm.Kind(a.Commands) < raftfsm.KindOfNotes {
-			return true
-		}
-	}
-	return false
 }
 
 // started returns the last entry through which a purge has been started, with or without an entry.

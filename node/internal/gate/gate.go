@@ -12,7 +12,6 @@ package gate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -27,8 +26,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// ErrUnheard means that a member doesn't respond, and the log has no record of it.
-var ErrUnheard = errors.New("it hasn't responded yet")
+// released is the latest kind of the last release. No member runs an earlier one, so all know this kind.
+const released = raftfsm.KindChanges
 
 // Group is the Raft group, as package consensus implements it. The gate is below [part.Cluster], so
 // it writes its record to the log directly.
@@ -58,22 +57,21 @@ type Gate struct {
 }
 
 // Check returns an [oncelog.ErrNotReady] unless all members know a kind of command. It only asks
-// them if the kind isn't in use yet.
+// them if the kind is newer than the last release, and isn't in use yet.
 func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
-	if g.FSM.Uses(kind) {
+	if kind <= released || g.FSM.Uses(kind) {
 		return nil
 	}
 	members := g.Roster.Members()
 	known := g.known(members, g.Roster.AskMembers(ctx))
 	var unheard error
 	if len(members) == 0 {
-		unheard = fmt.Errorf("%w: this node needs a response from a cluster, and %w", oncelog.ErrNotReady, ErrUnheard)
+		unheard = fmt.Errorf("%w: this node hasn't heard from its cluster yet", oncelog.ErrNotReady)
 	}
 	for id, name := range members {
 		switch latest, ok := known[id]; {
 		case !ok:
-			unheard = fmt.Errorf("%w: the version of node %s is unknown, because %w",
-				oncelog.ErrNotReady, name, ErrUnheard)
+			unheard = fmt.Errorf("%w: the version of node %s is unknown, because it hasn't responded yet", oncelog.ErrNotReady, name)
 		case latest < kind:
 			return fmt.Errorf("%w: node %s runs an earlier version", oncelog.ErrNotReady, name)
 		}

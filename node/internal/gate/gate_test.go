@@ -12,7 +12,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
-	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -86,17 +85,19 @@ func (l *leader) requireRefused(kind raftfsm.Kind, reason string) {
 	require.ErrorContains(l.t, err, reason)
 }
 
-// That one kind is in use says nothing about the next one.
+// Asking takes a second while a member is frozen.
+func TestTheKindsOfTheLastReleaseNeedNoQuestions(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t)
+	for kind := raftfsm.KindPublish; kind <= raftfsm.KindChanges; kind++ {
+		require.NoError(t, l.Check(t.Context(), kind))
+	}
+	require.Zero(t, l.asked)
+}
+
 func TestAKindThatDoesNotExistYetWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t)
-	put := raftfsm.NewPutConsumer(consumer.Put{Name: "c", Tracks: true})
-	l.apply(raft.LogCommand, raftfsm.EncodeOperations(raftfsm.Batch{
-		Session: raftfsm.SessionID{Node: n1, Run: 1}, Number: 1, OldestOpen: 1, Operations: []raftfsm.Operation{put},
-	}))
-	require.NoError(t, l.Check(t.Context(), raftfsm.KindRetries))
-	require.Zero(t, l.asked, "a kind that is in use needs no questions")
-
 	l.run(raftfsm.Kinds{n1: next, n2: next, n3: raftfsm.LatestKind})
 	l.requireRefused(next, "node n3 runs an earlier version")
 	l.round()
@@ -113,7 +114,7 @@ func TestAMemberThatIsDownCountsAsRecorded(t *testing.T) {
 	l := newLeader(t)
 	l.run(raftfsm.Kinds{n1: next, n2: next})
 	l.round()
-	require.ErrorIs(t, l.Check(t.Context(), next), ErrUnheard)
+	l.requireRefused(next, "the version of node n3 is unknown")
 	l.run(raftfsm.Kinds{n1: next, n2: next, n3: next})
 	l.round()
 	l.restart()

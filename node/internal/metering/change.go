@@ -57,9 +57,6 @@ func checkChange(m *meter.State, c oncelog.MeterChange) (hasEffect bool, err err
 
 // applyChange proposes a change that checkChange has accepted, and returns the meter afterwards.
 func (s *Service) applyChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (*meter.State, error) {
-	if err := s.Cluster.Knows(ctx, raftfsm.KindChanges); err != nil {
-		return nil, err
-	}
 	err := s.propose(ctx, m.Name, raftfsm.NewChangeMeter(m.Number, c))
 	if errors.Is(err, raftfsm.ErrBadChange) {
 		detail := "has just been changed by another request, which this change no longer fits; read the meter, and try again"

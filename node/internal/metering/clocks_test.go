@@ -59,7 +59,6 @@ func (n *timedNode) start() {
 			return 0, nil
 		},
 		CatchUpFunc: func(context.Context) error { return nil },
-		KnowsFunc:   func(context.Context, raftfsm.Kind) error { return nil },
 	}
 	n.Service = &Service{Store: n.Store, Node: n, Cluster: cluster, Clock: n.clock, AgreedTime: n.clock, Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(n.t.Context())

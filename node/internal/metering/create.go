@@ -79,7 +79,7 @@ func (s *Service) awaitIfReplacing(ctx context.Context) {
 	}
 }
 
-// planCreation checks a definition, catches up with the log, and returns an operation that all members know.
+// planCreation checks a definition, catches up with the log, and returns its operation.
 func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Operation, error) {
 	definition, err := meter.Define(&m)
 	if err != nil {
@@ -89,15 +89,11 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 	if doubts := query.MeterDoubts(&m); len(doubts) > 0 {
 		return raftfsm.Operation{}, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
 	}
-	operation := raftfsm.NewCreateMeter(definition)
-	if err := s.Cluster.Knows(ctx, operation.Kind()); err != nil {
-		return raftfsm.Operation{}, err
-	}
 	if err := s.Cluster.CatchUp(ctx); err != nil {
 		return raftfsm.Operation{}, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
 	}
 	if m.IsBalance() {
-		definition, err = s.defineBalance(ctx, m)
+		definition, err = s.defineBalance(m)
 	} else {
 		definition, err = s.definePlain(ctx, m, definition)
 	}
@@ -110,7 +106,7 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 func hasKeep(m *oncelog.Meter) bool { return m.Keep != "" && m.Keep != oncelog.KeepForever }
 
 // findRepeated returns the existing meter if a definition with a keep only repeats it. A service sends that at each
-// start. It changes nothing, so it must neither wait for an upgrade, nor add an entry that prevents a downgrade.
+// start. It changes nothing, so it needs neither an entry nor the clocks of the other nodes.
 func (s *Service) findRepeated(ctx context.Context, m *oncelog.Meter) *meter.State {
 	if !hasKeep(m) {
 		return nil
@@ -152,8 +148,8 @@ func (s *Service) defineWithHorizon(ctx context.Context, m oncelog.Meter, defini
 	return meter.DefineWithHorizon(&m, horizon)
 }
 
-// defineBalance encodes a valid balance, with statements if the cluster allows that.
-func (s *Service) defineBalance(ctx context.Context, m oncelog.Meter) ([]byte, error) {
+// defineBalance encodes a valid balance, with statements unless it already exists without them.
+func (s *Service) defineBalance(m oncelog.Meter) ([]byte, error) {
 	existing := find(s.Store.Meters(), m.Name)
 	if m.After != nil {
 		if last := s.Store.LastID(); *m.After > last {
@@ -165,15 +161,9 @@ func (s *Service) defineBalance(ctx context.Context, m oncelog.Meter) ([]byte, e
 		}
 		return meter.DefineWithStatements(&m)
 	}
-	// A service that only repeats its definition must not add an entry that prevents a downgrade.
+	// Repeating the definition of a balance without statements must not change its rules.
 	if existing != nil && !existing.Statements {
 		return meter.Define(&m)
-	}
-	switch err := s.Cluster.Knows(ctx, raftfsm.KindStatements); {
-	case errors.Is(err, oncelog.ErrNotReady):
-		return meter.Define(&m)
-	case err != nil:
-		return nil, err
 	}
 	return meter.DefineWithStatements(&m)
 }

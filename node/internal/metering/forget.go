@@ -42,11 +42,6 @@ func (s *Service) forget(ctx context.Context, m *meter.State, f oncelog.Forgetti
 	if err != nil {
 		return done, err
 	}
-	if len(prefixes) == 0 { // the request then only purges refused events
-		if err := s.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
-			return done, err
-		}
-	}
 	var operations []raftfsm.Operation
 	for _, prefix := range prefixes {
 		operations = append(operations, raftfsm.NewForgetRows(meter.Prefix(prefix)))

@@ -20,12 +20,8 @@ func (s *Service) SetKeep(ctx context.Context, name, text string) (status oncelo
 	if err != nil {
 		return status, err
 	}
-	// A script that only repeats "forever" must not add an entry that prevents a downgrade.
 	if keep == m.Retention.Keep && !m.Retention.IsPaused {
 		return s.status(ctx, m), nil
-	}
-	if err := s.Cluster.Knows(ctx, raftfsm.KindFunctions); err != nil {
-		return status, err
 	}
 	if err := s.propose(ctx, name, raftfsm.NewSetKeep(m.Number, keep)); err != nil {
 		return status, err

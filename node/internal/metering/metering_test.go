@@ -47,7 +47,6 @@ func newLagging(t *testing.T) *lagging {
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &lagging{t: t}
 	n.Service = &Service{Store: s, Node: n, Clock: time.Now, AgreedTime: time.Now, Cluster: &part.Funcs{
-		KnowsFunc:        func(context.Context, raftfsm.Kind) error { return nil },
 		CatchUpFunc:      n.catchUp,
 		ProposeFunc:      func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },
 		AwaitMembersFunc: func(context.Context) []string { n.awaited++; return nil },

@@ -30,10 +30,7 @@ func (s *Service) SetThresholds(
 	if err := checkReady(m); err != nil {
 		return status, err
 	}
-	newRules, err := s.getsNewRules(ctx, m, t, needsNewRules)
-	if err != nil {
-		return status, err
-	}
+	newRules := getsNewRules(m, t, needsNewRules)
 	if err := s.changeThresholds(ctx, m, t, newRules); err != nil {
 		return status, explainThresholds(err)
 	}
@@ -44,16 +41,10 @@ func (s *Service) SetThresholds(
 }
 
 // getsNewRules reports whether a meter is to have the new rules with these thresholds.
-func (s *Service) getsNewRules(ctx context.Context, m *meter.State, t oncelog.Thresholds, isNeeded bool) (bool, error) {
-	// Services repeat their thresholds at each start, which must not prevent a downgrade.
-	if !m.IsBalance() || !isNeeded && t.Equal(m.Thresholds.Status()) {
-		return m.Thresholds.HasNewRules(), nil
-	}
-	err := s.Cluster.Knows(ctx, raftfsm.KindNoticeRules)
-	if errors.Is(err, oncelog.ErrNotReady) && !isNeeded {
-		return false, nil
-	}
-	return err == nil, err
+func getsNewRules(m *meter.State, t oncelog.Thresholds, isNeeded bool) bool {
+	// Services repeat their thresholds at each start, which must not change a balance's rules.
+	isRepeat := !isNeeded && t.Equal(m.Thresholds.Status())
+	return m.Thresholds.HasNewRules() || m.IsBalance() && !isRepeat
 }
 
 // RemoveThresholds removes a meter's thresholds, if it has any.
@@ -65,7 +56,7 @@ func (s *Service) RemoveThresholds(ctx context.Context, name string) error {
 	return s.changeThresholds(ctx, m, oncelog.Thresholds{}, false)
 }
 
-// changeThresholds only proposes what will have an effect, because even a rejected entry prevents a downgrade.
+// changeThresholds only proposes what will have an effect.
 func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelog.Thresholds, newRules bool) error {
 	if t.Equal(m.Thresholds.Status()) && newRules == m.Thresholds.HasNewRules() {
 		return nil
@@ -79,9 +70,6 @@ func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelo
 	}
 	if newRules {
 		return s.propose(ctx, m.Name, raftfsm.NewSetNewRules(m.Number, t))
-	}
-	if err := s.Cluster.Knows(ctx, raftfsm.KindThresholds); err != nil {
-		return err
 	}
 	return s.propose(ctx, m.Name, raftfsm.NewSetThresholds(m.Number, t))
 }

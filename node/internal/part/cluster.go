@@ -22,8 +22,6 @@ type Cluster interface {
 	Propose(ctx context.Context, operations ...raftfsm.Operation) (result uint64, err error)
 	// CatchUp waits until this node has applied everything acknowledged before the call.
 	CatchUp(ctx context.Context) error
-	// Knows returns an oncelog.ErrNotReady unless all members know a kind of command.
-	Knows(ctx context.Context, kind raftfsm.Kind) error
 	// Answers returns the last status that each node has reported. It sends no requests.
 	Answers() map[uuid.UUID]membership.Answer
 	// AwaitMembers waits up to 3 s until all nodes have applied everything acknowledged before the call.

@@ -14,7 +14,6 @@ import (
 type Funcs struct {
 	ProposeFunc      func(context.Context, ...raftfsm.Operation) (uint64, error)
 	CatchUpFunc      func(context.Context) error
-	KnowsFunc        func(context.Context, raftfsm.Kind) error
 	AnswersFunc      func() map[uuid.UUID]membership.Answer
 	MembersFunc      func() map[uuid.UUID]string
 	AskMembersFunc   func(context.Context) map[uuid.UUID]membership.Status
@@ -28,9 +27,6 @@ func (f *Funcs) Propose(ctx context.Context, operations ...raftfsm.Operation) (u
 
 // CatchUp implements [Cluster].
 func (f *Funcs) CatchUp(ctx context.Context) error { return f.CatchUpFunc(ctx) }
-
-// Knows implements [Cluster].
-func (f *Funcs) Knows(ctx context.Context, kind raftfsm.Kind) error { return f.KnowsFunc(ctx, kind) }
 
 // Answers implements [Cluster].
 func (f *Funcs) Answers() map[uuid.UUID]membership.Answer { return f.AnswersFunc() }

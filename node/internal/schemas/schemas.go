@@ -77,9 +77,6 @@ func (r *Registry) entries() map[string]*entry {
 
 // latest returns the entries after all changes that were acknowledged before the call.
 func (r *Registry) latest(ctx context.Context) (map[string]*entry, error) {
-	if err := r.Cluster.Knows(ctx, raftfsm.KindSchemas); err != nil {
-		return nil, err
-	}
 	if err := r.Cluster.CatchUp(ctx); err != nil {
 		return nil, err
 	}
@@ -113,9 +110,6 @@ func (r *Registry) Set(ctx context.Context, s oncelog.Schema) (pending []string,
 		return nil, err
 	}
 	if _, err := schema.Compile(s.Document); err != nil {
-		return nil, err
-	}
-	if err := r.Cluster.Knows(ctx, raftfsm.KindSchemas); err != nil {
 		return nil, err
 	}
 	return r.change(ctx, s)

@@ -38,10 +38,7 @@ func (l scannedLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, 
 
 func (l scannedLog) Now() time.Time { return l.s.cfg.Clock() }
 
-func (l scannedLog) Lineage() pin.Lineage {
-	lineage, _ := l.s.lineage()
-	return lineage
-}
+func (l scannedLog) Lineage() pin.Lineage { return l.s.cfg.Lineage() }
 
 func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
 	a.Allowed = l.asked

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/httpapi/inbox"
+	"github.com/oncelog/oncelog/httpapi/pin"
 )
 
 // Inbox receives the webhooks of one sender.
@@ -22,9 +23,9 @@ type Config struct {
 	// Consumers manages the durable consumers. Without it, the API has no paths for them.
 	Consumers Consumers
 	// Lineage returns the logs that this one continues, from the oldest to the latest, and then
-	// this log itself. linked reports whether all nodes support the parameter log of GET /events.
+	// this log itself.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.
-	Lineage func() (logs []Ancestor, linked bool)
+	Lineage func() pin.Lineage
 	// Serving returns a context that ends when the log begins to reject everything but stale reads.
 	// Its cause is the reason. Requests that are in progress end then too. It may be nil.
 	Serving func() context.Context
@@ -112,6 +113,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now
+	}
+	if c.Lineage == nil {
+		c.Lineage = func() pin.Lineage { return nil }
 	}
 	if c.Serving == nil {
 		c.Serving = context.Background

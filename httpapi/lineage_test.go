@@ -12,13 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/pin"
 )
 
 // restored gives a server's log the id new. It continues the log mid after event 4, and mid
 // continued the log old after event 6.
 func restored(c *httpapi.Config) {
-	c.Lineage = func() ([]httpapi.Ancestor, bool) {
-		return []httpapi.Ancestor{{Log: "old", Last: 6}, {Log: "mid", Last: 4}, {Log: "new", Last: math.MaxUint64}}, true
+	c.Lineage = func() pin.Lineage {
+		return pin.Lineage{{Log: "old", Last: 6}, {Log: "mid", Last: 4}, {Log: "new", Last: math.MaxUint64}}
 	}
 }
 
@@ -94,27 +95,18 @@ func TestLiveStreamsNameTheirLog(t *testing.T) {
 	})
 }
 
-// After a restore that has lost events before a Link's position, the server rejects the Link. Nodes
-// that don't know the parameter never get it.
+// After a restore that has lost events before a Link's position, the server rejects the Link.
 func TestLinksNameTheirLog(t *testing.T) {
 	t.Parallel()
 	log := new(fakeLog).fill(9, `{}`)
 	for _, order := range []string{"id", "-id", "timestamp", "-timestamp"} {
-		for _, linked := range []bool{true, false} {
-			w := httptest.NewRecorder()
-			s := newServer(t, log, func(c *httpapi.Config) {
-				c.Lineage = func() ([]httpapi.Ancestor, bool) {
-					return []httpapi.Ancestor{{Log: "mid", Last: math.MaxUint64}}, linked
-				}
-			})
-			s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/events?limit=2&after=4&order="+order, http.NoBody))
-			require.Equal(t, http.StatusOK, w.Code)
-			if !linked {
-				require.NotContains(t, w.Header().Get("Link"), "log=")
-				continue
-			}
-			require.Contains(t, w.Header().Get("Link"), "&log=mid&")
-		}
+		w := httptest.NewRecorder()
+		s := newServer(t, log, func(c *httpapi.Config) {
+			c.Lineage = func() pin.Lineage { return pin.Lineage{{Log: "mid", Last: math.MaxUint64}} }
+		})
+		s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/events?limit=2&after=4&order="+order, http.NoBody))
+		require.Equal(t, http.StatusOK, w.Code)
+		require.Contains(t, w.Header().Get("Link"), "&log=mid&")
 	}
 }
 

@@ -92,8 +92,7 @@ func (a *eventsAnswer) writeRest(ctx context.Context, q oncelog.Query, last uint
 }
 
 // link returns a link to what comes after the event last. It changes the parameters. The link is
-// relative, because a proxy may serve the node under another path. While the cluster has nodes of
-// version 0.1.0, it contains the path, as the links of those nodes do.
+// relative, because a proxy may serve the node under another path.
 func (s *Server) link(p params, q *oncelog.Query, last oncelog.Moment, relation string) string {
 	id := strconv.FormatUint(last.ID, 10)
 	switch q.Order {
@@ -109,9 +108,5 @@ func (s *Server) link(p params, q *oncelog.Query, last oncelog.Moment, relation 
 		p.values.Set("before", strconv.FormatUint(q.Before, 10))
 		p.values.Set("cursor", wire.Cursor(last))
 	}
-	path := ""
-	if s.cfg.Lineage != nil && !p.values.Has("log") { // see checkPlace
-		path = "/events"
-	}
-	return "<" + path + "?" + p.values.Encode() + `>; rel="` + relation + `"`
+	return "<?" + p.values.Encode() + `>; rel="` + relation + `"`
 }

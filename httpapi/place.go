@@ -9,19 +9,8 @@ import (
 )
 
 // logHeader names the log that the ids of a response belong to. A client sends it back as the
-// parameter log, or in the same header, which earlier nodes ignore.
+// parameter log, or in the same header.
 const logHeader = "Oncelog-Log"
-
-// Ancestor is a log in the lineage of the current one, or the current log itself.
-type Ancestor = pin.Ancestor
-
-// lineage returns the result of [Config.Lineage], or nothing if the server has none.
-func (s *Server) lineage() (logs pin.Lineage, linked bool) {
-	if s.cfg.Lineage == nil {
-		return nil, false
-	}
-	return s.cfg.Lineage()
-}
 
 // placeOf returns the place where a query begins.
 func placeOf(r *http.Request, p params, q *oncelog.Query) pin.Place {
@@ -43,15 +32,13 @@ func placeOf(r *http.Request, p params, q *oncelog.Query) pin.Place {
 // client, in the header of the response and in the parameters of the next link. newest is the id of
 // the newest event. Unless c is Stale, the node must be up to date before the call.
 func (s *Server) checkPlace(h http.Header, p params, at pin.Place, newest uint64, c oncelog.Consistency) error {
-	lineage, linked := s.lineage()
+	lineage := s.cfg.Lineage()
 	if err := lineage.Check(at, c); err != nil {
 		return err
 	}
 	if own := lineage.Own(); own != "" {
 		h[logHeader] = []string{own}
-		if linked { // otherwise an earlier node would reject the link
-			p.values.Set("log", own)
-		}
+		p.values.Set("log", own)
 	}
 	// A node that isn't up to date can't tell whether the client is ahead of the log.
 	if at.Read > newest && c == oncelog.Linearizable {

@@ -130,22 +130,16 @@ func (n *Node) prepare(ctx context.Context, c oncelog.Consistency) error {
 	return n.guard.Await(ctx)
 }
 
-// lineage returns the logs that this log continues, oldest first, followed by this log. linked
-// reports whether the API of every node supports lineage. Nodes that haven't replied yet count as
-// supporting it.
-func (n *Node) lineage() (logs []pin.Ancestor, linked bool) {
+// lineage returns the logs that this log continues, oldest first, followed by this log.
+func (n *Node) lineage() (logs pin.Lineage) {
 	// Read the cluster first: if it changes before the next read, it is the last of its own
 	// ancestors.
 	own, ancestors := n.group.FSM.Cluster(), n.group.FSM.Ancestors()
 	if own == uuid.Nil {
-		return nil, false
+		return nil
 	}
 	for _, a := range ancestors {
 		logs = append(logs, pin.Ancestor{Log: a.Cluster.String(), Last: a.Events})
 	}
-	linked = true
-	for _, a := range n.monitor.Answers() {
-		linked = linked && a.Lineage
-	}
-	return append(logs, pin.Ancestor{Log: own.String(), Last: math.MaxUint64}), linked
+	return append(logs, pin.Ancestor{Log: own.String(), Last: math.MaxUint64})
 }

@@ -37,8 +37,7 @@ func (l localLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, er
 func (l localLog) Now() time.Time { return l.n.agreedTime() }
 
 func (l localLog) Lineage() pin.Lineage {
-	lineage, _ := l.n.lineage()
-	return lineage
+	return l.n.lineage()
 }
 
 func (l localLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {

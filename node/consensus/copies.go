@@ -84,8 +84,6 @@ func (t *raftTransport) sendCopy(
 	}
 	err = sender.Send(ctx)
 	switch {
-	case errors.Is(err, transport.ErrUnknownKind): // the follower runs an earlier version
-		return t.NetworkTransport.InstallSnapshot(id, to, request, response, data)
 	case errors.Is(err, transfer.ErrUnreadable):
 		sent.Checkpoint().Verify(ctx)
 	case errors.Is(err, transfer.ErrNoRoom):

@@ -108,18 +108,13 @@ type Paused struct {
 	PendingBytes int64 `json:"pending_bytes"`
 }
 
-// pause makes a node store the events that it has accepted, and accept no others. Nodes with an
-// earlier version don't support the call, which counts as success.
+// pause makes a node store the events that it has accepted, and accept no others.
 func (c *Cluster) pause(ctx context.Context, target raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, PauseTimeout+time.Second)
 	defer cancel()
 	var p Paused
 	err := c.Client.PostJSON(ctx, serverID(target), rpc.MethodPause, struct{}{}, &p)
-	switch {
-	// A call that wasn't sent isn't applied either, but says nothing about the node's version.
-	case errors.Is(err, oncelog.ErrNotApplied) && !errors.Is(err, rpc.ErrNotSent):
-		return nil
-	case err == nil && p.PendingBytes > 0:
+	if err == nil && p.PendingBytes > 0 {
 		return fmt.Errorf("%d bytes are pending", p.PendingBytes)
 	}
 	return err

@@ -109,8 +109,7 @@ func (d *Dialer) dialAny(ctx context.Context, target uuid.UUID, addrs []string, 
 		if err == nil {
 			return conn, nil
 		}
-		// Only the node itself rejects a kind, so the errors of its other addresses say less.
-		if first == nil || errors.Is(err, ErrUnknownKind) {
+		if first == nil {
 			first = err
 		}
 	}

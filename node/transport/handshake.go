@@ -28,7 +28,7 @@ const (
 	KindRaft Kind = 1
 	// KindCalls carries the frames of package rpc.
 	KindCalls Kind = 3
-	// KindCopy carries a copy of the store. Versions up to 0.6.0 reject it.
+	// KindCopy carries a copy of the store.
 	KindCopy Kind = 4
 )
 
@@ -130,9 +130,6 @@ func decodeAnswer(b [AnswerSize]byte) (Answer, error) {
 // ErrRefused means that a node responded to the handshake but rejected the connection.
 var ErrRefused = errors.New("the Raft port rejected the connection")
 
-// ErrUnknownKind is the [ErrRefused] of a node whose version doesn't know the kind of connection.
-var ErrUnknownKind = fmt.Errorf("%w: it does not carry such a stream", ErrRefused)
-
 // err returns nil for Accepted, and otherwise an ErrRefused that names the reason.
 func (a Answer) err() error {
 	switch a {
@@ -146,7 +143,7 @@ func (a Answer) err() error {
 	case wrongTarget:
 		return fmt.Errorf("%w: another node answers at that address", ErrRefused)
 	case unknownKind, unknownGroup:
-		return ErrUnknownKind
+		return fmt.Errorf("%w: it does not carry such a stream", ErrRefused)
 	case needsSecret:
 		return fmt.Errorf("%w: it takes only nodes that have its cluster's secret", ErrRefused)
 	default:

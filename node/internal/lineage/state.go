@@ -94,8 +94,7 @@ type State struct {
 
 // heardPeer is the last response of a node of the same log.
 type heardPeer struct {
-	at        time.Time
-	isEarlier bool
+	at time.Time
 	// opened is when the peer's log began to accept events. Step uses it once.
 	opened time.Time
 }
@@ -181,7 +180,7 @@ func (s *State) Hear(asked time.Time, log uuid.UUID, p Peer) {
 	for _, other := range p.Related {
 		s.Meet(asked, other, false)
 	}
-	heard := heardPeer{at: asked, isEarlier: p.Facts == nil}
+	heard := heardPeer{at: asked}
 	if p.Open > 0 {
 		heard.opened = asked.Add(-p.Open)
 	}
@@ -254,7 +253,7 @@ func (s *State) follow(now time.Time, in Input) {
 			s.opened, s.led = p.opened, now
 		}
 		// Forget opened, or one old response would keep reopening the log.
-		s.peers[id] = heardPeer{at: p.at, isEarlier: p.isEarlier}
+		s.peers[id] = heardPeer{at: p.at}
 		if now.Sub(p.at) > memory {
 			delete(s.peers, id)
 		}
@@ -325,7 +324,7 @@ func (s *State) isExpected(own Report) bool {
 // speaksForLog reports whether this node can open its log. The other nodes hear it from this one.
 func (s *State) speaksForLog() bool {
 	if !s.in.Self.Current {
-		return s.peers[s.in.Leader].isEarlier // such a leader may never say that the log is open
+		return false
 	}
 	// If a majority has stored a fence, the leader now has it, too.
 	heard := 0

@@ -131,14 +131,12 @@ func TestALogRemembersThatAnotherHasYielded(t *testing.T) {
 	require.True(t, n.IsOpen())
 }
 
-func TestAFollowerOnlyOpensByItselfUnderAnEarlierVersion(t *testing.T) {
+func TestAFollowerNeverOpensByItself(t *testing.T) {
 	t.Parallel()
 	n := newScripted()
 	n.input.Self.Current, n.input.Leader = false, n.peer
 	n.run(time.Minute, n.hears())
 	require.False(t, n.IsOpen())
-	n.run(tick, func() { n.Hear(n.now, n.input.Self.Log, Peer{ID: n.peer}) })
-	require.True(t, n.IsOpen())
 }
 
 // Someone may replace a log while it has no leader, even if one of its nodes keeps running.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -87,7 +86,7 @@ func (s *Sender) Send(ctx context.Context) error {
 
 // mayContinue reports whether the checkpoint is worth keeping after an attempt has failed.
 func (s *Sender) mayContinue(err error) bool {
-	if errors.Is(err, ErrRejected) || errors.Is(err, ErrUnreadable) || errors.Is(err, transport.ErrUnknownKind) {
+	if errors.Is(err, ErrRejected) || errors.Is(err, ErrUnreadable) {
 		return false
 	}
 	// The checkpoint keeps tables on this disk that the store has deleted.

@@ -19,7 +19,6 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -332,15 +331,12 @@ func latest(nodes []*cluster.Node) (best *cluster.Node, err error) {
 
 // lastEntry reads the position of the last entry in a stopped node's Raft log.
 func lastEntry(n *cluster.Node) (last store.RaftPosition, err error) {
-	var g consensus.Group
-	defer func() { err = errors.Join(err, g.CloseStores()) }()
-	if g.Store, err = store.Open(filepath.Join(n.Dir(), "store"), store.Options{}); err != nil {
+	log, err := raftlog.Open(n.Dir(), raftlog.Options{})
+	if err != nil {
 		return last, err
 	}
-	if g.Log, err = raftlog.Open(n.Dir(), raftlog.Options{}); err != nil {
-		return last, err
-	}
-	return g.Log.LastEntry()
+	defer func() { err = errors.Join(err, log.Close()) }()
+	return log.LastEntry()
 }
 
 // writePeers gives each of the survivors a peers.json that makes them continue without the others.

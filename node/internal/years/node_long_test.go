@@ -1,6 +1,6 @@
 //go:build long
 
-package store_test
+package years
 
 import (
 	"context"

@@ -37,13 +37,14 @@ linters:
         vocabulary:
           list-mode: strict
           files: ["${config-path}/*.go", "!$test"]
-          allow: ["$gostd", github.com/oncelog/oncelog/httpapi/english]
+          allow: ["$gostd", github.com/oncelog/oncelog/internal/english]
           deny:
             - {pkg: net/http, desc: "the vocabulary knows no HTTP"}
         state-machine:
           list-mode: lax
           files: ["${config-path}/raftfsm/**.go", "!$test"]
           allow:
+            - github.com/oncelog/oncelog/internal/invariant
             - github.com/oncelog/oncelog/raftfsm
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "the state machine stands only on the vocabulary"}
@@ -76,18 +77,22 @@ linters:
           files: ["${config-path}/node/*/**.go", "!$test"]
           allow:
             - github.com/oncelog/oncelog/httpapi/access
-            - github.com/oncelog/oncelog/httpapi/english
-            - github.com/oncelog/oncelog/httpapi/loglimit
-            - github.com/oncelog/oncelog/httpapi/pin
-            - github.com/oncelog/oncelog/httpapi/sleep
-            - github.com/oncelog/oncelog/httpapi/textfile
             - github.com/oncelog/oncelog/httpapi/wire
+            - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/invariant
+            - github.com/oncelog/oncelog/internal/loglimit
+            - github.com/oncelog/oncelog/internal/pin
+            - github.com/oncelog/oncelog/internal/ruleset
+            - github.com/oncelog/oncelog/internal/shellwords
+            - github.com/oncelog/oncelog/internal/sleep
+            - github.com/oncelog/oncelog/internal/textfile
           deny:
             - {pkg: github.com/oncelog/oncelog/cluster, desc: "the parts are below the node"}
+            - {pkg: github.com/oncelog/oncelog/internal/, desc: "a part only needs the listed helpers"}
             - {pkg: github.com/oncelog/oncelog/httpapi, desc: "only the node itself has an API"}
             - {pkg: github.com/oncelog/oncelog/loadgen, desc: "the parts are below the node"}
         parts-without-http:
-          files: ["${config-path}/node/*/**.go", "!${config-path}/node/metrics/*.go", "!${config-path}/node/place/s3/**.go", "!$test"]
+          files: ["${config-path}/node/*/**.go", "!${config-path}/node/internal/metrics/*.go", "!${config-path}/node/place/s3/**.go", "!$test"]
           deny:
             - {pkg: net/http, desc: "only the node itself has an API"}
         api:
@@ -95,6 +100,12 @@ linters:
           files: ["${config-path}/httpapi/**.go", "!$test"]
           allow:
             - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/loglimit
+            - github.com/oncelog/oncelog/internal/lostreply
+            - github.com/oncelog/oncelog/internal/pin
+            - github.com/oncelog/oncelog/internal/sleep
+            - github.com/oncelog/oncelog/internal/textfile
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "the node imports the API, not the other way around"}
@@ -118,6 +129,7 @@ linters:
             - "!${config-path}/cmd/oncelog/internal/clitest/*.go"
             - "!${config-path}/cmd/oncelog/internal/command/**.go"
             - "!${config-path}/cmd/oncelog/internal/definitions/*.go"
+            - "!${config-path}/cmd/oncelog/internal/demo/*.go"
             - "!${config-path}/cmd/oncelog/internal/preview/*.go"
             - "!${config-path}/cmd/oncelog/internal/settings/*.go"
             - "${config-path}/docs/examples/**.go"
@@ -127,6 +139,9 @@ linters:
           allow:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/sleep
+            - github.com/oncelog/oncelog/internal/textfile
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}
@@ -148,29 +163,45 @@ linters:
           allow:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
-            - github.com/oncelog/oncelog/node/retention/ruleset
+            - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/ruleset
+            - github.com/oncelog/oncelog/internal/shellwords
+            - github.com/oncelog/oncelog/internal/sleep
+            - github.com/oncelog/oncelog/internal/textfile
             - github.com/oncelog/oncelog/node/schema
             - github.com/oncelog/oncelog/node/security
-            - github.com/oncelog/oncelog/node/shellwords
             - github.com/oncelog/oncelog/raftfsm/meter
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}
             - {pkg: github.com/cockroachdb, desc: "clients know no store"}
             - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
-        shared-with-commands:
+        # Clients and the state machine import these helpers, so they must not bring in a node.
+        helpers:
           list-mode: lax
           files:
-            - "${config-path}/node/retention/ruleset/*.go"
+            - "${config-path}/internal/**.go"
+            - "!${config-path}/internal/bench/*.go"
+            - "!${config-path}/internal/testkit/**.go"
             - "!$test"
           allow:
-            - github.com/oncelog/oncelog/node/schema
+            - github.com/oncelog/oncelog/httpapi/wire
+            - github.com/oncelog/oncelog/raftfsm/query
           deny:
-            - {pkg: github.com/oncelog/oncelog/, desc: "clients import this package"}
+            - {pkg: github.com/oncelog/oncelog/, desc: "clients import these helpers"}
             - {pkg: github.com/cockroachdb, desc: "clients know no store"}
             - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
+        testkit:
+          files:
+            - "${config-path}/**.go"
+            - "!${config-path}/cluster/internal/**.go"
+            - "!${config-path}/cmd/oncelog/internal/clitest/*.go"
+            - "!${config-path}/internal/testkit/**.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/oncelog/oncelog/internal/testkit, desc: "the product doesn't contain the tests' helpers"}
         measuring:
-          files: ["${config-path}/cluster/bench/*.go", "${config-path}/cluster/demo/*.go", "!$test"]
+          files: ["${config-path}/internal/bench/*.go", "${config-path}/cmd/oncelog/internal/demo/*.go", "!$test"]
           deny:
             - {pkg: github.com/oncelog/oncelog/node, desc: "what is measured is what users see"}
     exhaustive:

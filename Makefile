@@ -77,7 +77,7 @@ test: ## the quick and the slow tests
 
 .PHONY: test-one
 test-one: ## the tests of PKG that match ONLY, with the flags of "make test"; LONG=1 includes long tests
-	$(if $(PKG),,$(error name a package, as in "make test-one PKG=./node/ingest ONLY=Proposer"))
+	$(if $(PKG),,$(error name a package, as in "make test-one PKG=./node/internal/ingest ONLY=Proposer"))
 	@$(GO_TEST) -tags $(if $(LONG),long),$(INVARIANTS) -count=1 -v -run '$(value ONLY)' $(PKG)
 
 .PHONY: bench
@@ -350,8 +350,8 @@ PROFILE_BENCHMARK = go test -trimpath -run '^$$' -o bin/profiles/$(1).test -cpup
 .PHONY: pgo
 pgo: build ## a new profile for the compiler, from a run of the benchmarks; it needs a quiet machine
 	rm -rf bin/profiles && $(BIN) bench --only single,batch,setup,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
-	$(call PROFILE_BENCHMARK,totals) ./node/aggregate -bench OneAtATime -benchtime 8x
-	$(call PROFILE_BENCHMARK,columns) ./node/aggregate -bench '^BenchmarkColumns$$' -benchtime 1s -events 1000000
+	$(call PROFILE_BENCHMARK,totals) ./node/internal/aggregate -bench OneAtATime -benchtime 8x
+	$(call PROFILE_BENCHMARK,columns) ./node/internal/aggregate -bench '^BenchmarkColumns$$' -benchtime 1s -events 1000000
 	$(call PROFILE_BENCHMARK,meter) ./raftfsm/store -bench 'Meter/meters=1/customers=10000$$' -benchtime 1000x
 	go tool pprof -proto -symbolize=none -output cmd/oncelog/default.pgo $(BIN) bin/profiles/*.pprof
 	$(GO_TEST) ./cmd/oncelog -run '^TestTheProfileHasNoLocalPaths$$'

@@ -6,6 +6,7 @@ import (
 	"go/build"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -115,31 +116,42 @@ func TestCommandsHaveNoComments(t *testing.T) {
 	}
 }
 
-// Whoever finds a package of the implementation must learn from its doc which ones to use instead.
-func TestTheImplementationPointsToTheAPI(t *testing.T) {
+// A new package belongs below a folder "internal", unless users need it. Whoever finds an importable package of the
+// implementation must learn from its doc which ones to use instead.
+func TestOnlyTheListedPackagesAreImportable(t *testing.T) {
 	t.Parallel()
 	forPrograms := []string{
-		".", "node", "node/place", "node/place/s3", "cluster", "cluster/clustertest", "cluster/faultnet", "loadgen",
-		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox",
+		".", "cluster", "cluster/clustertest", "cluster/faultnet", "httpapi/access", "httpapi/client", "httpapi/inbox",
+		"loadgen", "node", "node/place", "node/place/s3",
 	}
+	implementation := []string{
+		"gossip", "httpapi", "httpapi/wire", "node/backup", "node/datadir", "node/raftlog", "node/rpc", "node/schema",
+		"node/security", "node/transport", "raftfsm", "raftfsm/consumer", "raftfsm/meter", "raftfsm/query", "raftfsm/store",
+	}
+	require.ElementsMatch(t, slices.Concat(forPrograms, implementation), importablePackages(t))
+	for _, dir := range implementation {
+		doc, err := exec.CommandContext(t.Context(), "go", "doc", "./"+dir).Output()
+		require.NoError(t, err)
+		require.Contains(t, string(doc), "This package is part of the implementation.", dir)
+	}
+}
+
+// importablePackages returns the folders of the packages that another module can import.
+func importablePackages(t *testing.T) (dirs []string) {
+	t.Helper()
 	require.NoError(t, filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() || slices.Contains(forPrograms, dir) {
+		if err != nil || !d.IsDir() {
 			return err
 		}
-		if name := d.Name(); name == "internal" || name == "testdata" || name[0] == '.' {
+		if name := d.Name(); name == "internal" || name == "testdata" || name[0] == '.' && dir != "." {
 			return fs.SkipDir
 		}
 		if p, err := build.ImportDir(dir, 0); err == nil && len(p.GoFiles) > 0 && !p.IsCommand() {
-			const notice = "// This package is part of the implementation."
-			if !slices.ContainsFunc(p.GoFiles, func(file string) bool {
-				text, _ := os.ReadFile(filepath.Join(dir, file))
-				return strings.Contains(string(text), notice)
-			}) {
-				t.Errorf("%s: make the package internal, or add to its doc: %s", dir, notice)
-			}
+			dirs = append(dirs, dir)
 		}
 		return nil
 	}))
+	return dirs
 }
 
 // Each arrow of the diagram must be an import, and each import between two of its packages must
@@ -171,7 +183,7 @@ func (d diagram) lead(from, to string) bool {
 	return slices.ContainsFunc(d[from], func(next string) bool { return next == to || d.lead(next, to) })
 }
 
-// diagramOfPackages reads lines such as "node --> pin[httpapi/pin] --> wire".
+// diagramOfPackages reads lines such as "node --> pin[internal/pin] --> wire".
 func diagramOfPackages(t *testing.T) diagram {
 	t.Helper()
 	text, err := os.ReadFile("docs/architecture.md")

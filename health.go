@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // Health describes the state of the cluster in words. The web page and the command line show the

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // Slowness describes a voter whose commits as the leader would take much longer than another voter's.

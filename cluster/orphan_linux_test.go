@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // A killed process can't stop its nodes, so the kernel must end them.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/oncelog/oncelog/cluster/internal/launch"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // NewProcesses prepares a cluster whose nodes are processes that run "binary serve". It doesn't

@@ -20,8 +20,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/simnet"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {

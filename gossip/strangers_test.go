@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // These messages are a byte for the type, followed by MessagePack. memberlist v0.6.0 decodes them without a check, and

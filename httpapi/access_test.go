@@ -20,8 +20,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
 const rootToken = "oncelog_root_test"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/pin"
+	"github.com/oncelog/oncelog/internal/pin"
 )
 
 // Aggregate returns what GET /aggregate would, for a program that runs the server itself. Only ctx

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/loglimit"
 )
 
 // auditChange logs a change that the sender of a request has made, and keeps it for GET /audit. subject is what was

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/internal/testkit/browsertest"
 )
 
 //go:embed testdata/attack.html

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/httpapi/inbox"
-	"github.com/oncelog/oncelog/httpapi/pin"
+	"github.com/oncelog/oncelog/internal/pin"
 )
 
 // Inbox receives the webhooks of one sender.

@@ -1,6 +1,8 @@
 // Package httpapi serves a log over HTTP/1.1. It validates requests, enforces limits, calls the
 // [Log] and encodes the responses.
 //
+// This package is part of the implementation. Programs should embed a node, and use its Handler.
+//
 // Invariants:
 //   - An event reaches the Log only if its whole request is valid. In a stream, each line counts as
 //     a request.

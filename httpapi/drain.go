@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (

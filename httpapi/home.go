@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/ui"
+	"github.com/oncelog/oncelog/httpapi/internal/ui"
 )
 
 const homeText = `This is oncelog, node %q. It stores each event exactly once, no matter how often you send it.

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 const asBrowser = "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8"
@@ -43,7 +43,7 @@ func TestPageLoadsOnlyItsOwnFiles(t *testing.T) {
 			}
 		}
 	}
-	files, err := filepath.Glob("ui/*.*[^o]") // all but ui.go
+	files, err := filepath.Glob("internal/ui/*.*[^o]") // all but ui.go
 	require.NoError(t, err)
 	require.Len(t, paths, len(files), "the page uses each file")
 	for _, path := range paths {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/pin"
+	"github.com/oncelog/oncelog/internal/pin"
 )
 
 // restored gives a server's log the id new. It continues the log mid after event 4, and mid

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
 // lossHeader confirms that a loss only applies to its topic. Nodes up to version 0.11.0 ignore the topic.

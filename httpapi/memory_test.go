@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // heapInUse returns the size of the reachable objects.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/browsertest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // These tests share a browser, because starting one takes more CPU time than most of them.

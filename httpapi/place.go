@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/pin"
+	"github.com/oncelog/oncelog/internal/pin"
 )
 
 // logHeader names the log that the ids of a response belong to. A client sends it back as the

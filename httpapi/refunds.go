@@ -7,8 +7,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
 const refundsPath = "/refunds"

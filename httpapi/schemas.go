@@ -8,8 +8,8 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // Schemas manages the schemas of topics. The [Log] enforces them, except in [Publisher.PublishWebhook].

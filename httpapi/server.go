@@ -16,9 +16,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
-	"github.com/oncelog/oncelog/httpapi/loglimit"
-	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/loglimit"
+	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
 // Server serves a [Log] over HTTP.

@@ -20,7 +20,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 const good = `{"topic":"order","event_id":"e1","timestamp":"2025-12-19T06:36:16.388Z","source":"postman","payload":{"v":1}}`

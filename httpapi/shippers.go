@@ -15,8 +15,8 @@ import (
 	"github.com/oncelog/oncelog/httpapi/internal/bulk"
 	"github.com/oncelog/oncelog/httpapi/internal/otlp"
 	"github.com/oncelog/oncelog/httpapi/internal/shipment"
-	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // shipperTimeout limits the wait for a majority. Exporters time out after 10 s, and some then drop

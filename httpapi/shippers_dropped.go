@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/loglimit"
 )
 
 // warnOfDrop logs a status that a retry doesn't fix. The shipper drops the whole request, or retries

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func positionsIn(t *testing.T, text string) (positions []uint64) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Meter counts a load's acknowledged events while it runs, and measures the longest time without an

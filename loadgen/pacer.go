@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // pacer spreads events evenly over time. Its schedule doesn't wait for late requests: after a

@@ -12,9 +12,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/internal/erase"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // Cluster returns the members of the cluster as this node knows them, and the progress that each

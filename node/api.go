@@ -9,8 +9,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/pin"
-	"github.com/oncelog/oncelog/node/follow"
+	"github.com/oncelog/oncelog/internal/pin"
+	"github.com/oncelog/oncelog/node/internal/follow"
 )
 
 // newAPI creates the HTTP API of this node, without serving it yet.

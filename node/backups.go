@@ -9,12 +9,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/lineage"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/metrics"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/node/internal/membership"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/place"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func backingUp(to place.Place) func(*Config) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
 // columnStatus returns nil if the node has no columns, or hasn't measured them yet.

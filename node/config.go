@@ -17,7 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/gossip"
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/node/internal/pace"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/oncelog/oncelog/node/internal/conflicts"
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
 func (n *Node) newReviewer() *conflicts.Reviewer {

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestTheLeaderDiesAtEachStageOfACopy(t *testing.T) {

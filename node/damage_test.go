@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/raftlog"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 

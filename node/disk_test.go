@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/ingest"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
+	"github.com/oncelog/oncelog/node/internal/ingest"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // A node whose disk is nearly full accepts no events, isn't ready, and hands over leadership. It

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"

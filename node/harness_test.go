@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/simnet"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/raftlog"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // copyOf returns the configuration of a node with other ports and a copy of a stopped node's

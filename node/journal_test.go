@@ -13,10 +13,10 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/raftlog"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func usesJournal(n *Node) bool {

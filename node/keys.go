@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
+	"github.com/oncelog/oncelog/internal/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/simnet"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
 // readinessOf returns the reasons that a node gives until it's ready, without repeats. It calls between after each one.

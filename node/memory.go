@@ -3,7 +3,7 @@ package node
 import (
 	"fmt"
 
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/testlog"
 )
 
 // startMetered starts a node with tokensMeter, and returns a client too.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/ingest"
 )
 
 func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/ingest"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )

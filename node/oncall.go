@@ -7,8 +7,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/audit"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/node/internal/recent"
-	"github.com/oncelog/oncelog/node/metrics"
 )
 
 // onCall has the lists that show what is going wrong, and who caused it.

@@ -23,9 +23,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/inbox"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
 )
 
 // watched is a node with tokens, an inbox, a schema and a balance. Its requests come from 192.0.2.1.

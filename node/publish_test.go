@@ -12,11 +12,11 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
+	"github.com/oncelog/oncelog/node/internal/ingest"
+	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/metering"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/metrics"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/pin"
+	"github.com/oncelog/oncelog/internal/pin"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/internal/membership"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // A restart would undo a change that isn't on disk, so the node must not confirm it.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // backUp returns a backup of a node's log.

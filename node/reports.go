@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
 const (

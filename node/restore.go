@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog/httpapi"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/security"

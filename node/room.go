@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/internal/membership"
+	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
 // measureStore updates storeBytes and coverage until ctx ends. A status must not measure them itself: the size can

@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
 )
 
 // replica is a call of Serve. Once its context ends, its service works for the time in lastJob, and publishes an event.

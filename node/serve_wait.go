@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 const (

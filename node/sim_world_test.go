@@ -20,9 +20,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/raftlog"
-	"github.com/oncelog/oncelog/node/simnet"
-	"github.com/oncelog/oncelog/node/testlog"
 )
 
 // world is a cluster under load, whose machines can lose power. It needs a bubble. Only the test's goroutine

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // A snapshot first replaces the events. The members and tokens follow only after the old files are

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
 func TestASingleNodeStopsWithoutMissingAQuorum(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
 )
 
 // The leader's links carry its heartbeats, but no large entry. So it keeps its term, and commits nothing.

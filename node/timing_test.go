@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/consensus"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
+	"github.com/oncelog/oncelog/node/internal/consensus"
 )
 
 func TestProfilesCanWork(t *testing.T) {

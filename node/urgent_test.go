@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/ingest"
 )
 
 // The node has no room for bulk, so a call that counts as bulk, or waits behind it in the client, takes at least a second.

@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/invariant"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
-	"github.com/oncelog/oncelog/raftfsm/invariant"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/oncelog/oncelog/httpapi/lostreply"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
 // front stands between the clients and the API of all nodes.

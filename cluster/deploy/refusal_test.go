@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // requireSays runs "containers up", which must fail with a single line that matches want.

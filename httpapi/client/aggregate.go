@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Aggregate returns exact totals of the stored events. A node scans them, which may take any time as

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/loglimit"
-	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/loglimit"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Consumer is a durable consumer. The cluster keeps its position in the log, and any number of

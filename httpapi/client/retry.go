@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // request is one API call.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // Scheme is how a sender signs its webhooks.

@@ -10,7 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/oncelog/oncelog/cluster/bench"
+	"github.com/oncelog/oncelog/internal/bench"
 )
 
 // ratios are oncelog's numbers divided by those of another log.

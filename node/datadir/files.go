@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // newSuffix marks a file that will replace another one.

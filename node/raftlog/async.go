@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/internal/invariant"
 )
 
 // Async lets a leader write entries to its disk while it sends them to the followers (Ongaro,

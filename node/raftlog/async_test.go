@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/internal/invariant"
 )
 
 // heldLog is a log in memory. Each write waits until the test provides its result.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/internal/invariant"
 )
 
 const (

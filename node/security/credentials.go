@@ -16,7 +16,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // Config configures the protection of a node. Without a secret, the node is unprotected, and should

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
 // The derived keys must never change, because nodes with different versions share a secret.

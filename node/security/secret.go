@@ -15,9 +15,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 const (

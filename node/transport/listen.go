@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/internal/loglimit"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/security"
 )

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // columnTwins are [twins] of which one has columns.

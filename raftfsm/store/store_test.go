@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/internal/invariant"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func (w *twins) open(t *rapid.T) {

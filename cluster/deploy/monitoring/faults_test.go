@@ -17,12 +17,12 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/simnet"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
 )
 
 // The tests in this file cause a fault on a real node, and give its metrics to the alerts.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // The benchmarks of balances work like those of meters:

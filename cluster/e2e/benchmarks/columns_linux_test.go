@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/bench"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/bench"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 const sixColumns = `columns = ["customer", "model", "status", "input_tokens", "output_tokens", "usd"]`

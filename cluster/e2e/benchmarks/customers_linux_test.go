@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // These benchmarks show what the number of customers costs. Each customer has a row before the turns

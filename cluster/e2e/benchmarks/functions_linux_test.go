@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // withRows starts a cluster where each customer has a row of tokensMeter, with these further sums.

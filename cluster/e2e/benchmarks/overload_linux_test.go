@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // From a few publishers to far more than three nodes can serve. Each turn has a new cluster.

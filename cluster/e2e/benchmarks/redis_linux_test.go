@@ -16,8 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // Checks against one customer's limit on one node, next to a Redis that makes the same promises: it

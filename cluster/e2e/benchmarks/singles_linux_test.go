@@ -14,16 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/bench"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/bench"
+	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/shellwords"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // BenchmarkViews loads a million orders into a view that counts them by their source. It then reads current views in turns:

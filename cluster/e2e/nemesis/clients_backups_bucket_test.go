@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/s3test"
 	"github.com/oncelog/oncelog/node/place/s3"
-	"github.com/oncelog/oncelog/node/place/s3/s3test"
 )
 
 func (r *restores) useBucket(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // loaders is the number of clients that send their bulk at the same time.

@@ -21,7 +21,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (

@@ -22,8 +22,8 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // whileBehind calls during while one follower gets its entries so slowly that it falls behind, although it

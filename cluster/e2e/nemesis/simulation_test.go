@@ -21,9 +21,9 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/cluster/internal/simulated"
+	"github.com/oncelog/oncelog/internal/invariant"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/invariant"
 )
 
 // shortRounds is the number of faults for each seed of "make test".

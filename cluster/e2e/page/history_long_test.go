@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/internal/testkit/browsertest"
 )
 
 const createWallet = "oncelog meter create wallet -t usage --sum usd --by customer --grants grant"

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/internal/testkit/browsertest"
 )
 
 func TestPageOpensALargeLogWithItsRecentEvents(t *testing.T) {
@@ -55,7 +55,7 @@ func TestPageOpensALargeLogWithItsRecentEvents(t *testing.T) {
 // withSmallerLimit returns the URL of a proxy whose page takes a log of 5,000 events for a large one.
 func withSmallerLimit(t *testing.T, n *cluster.Node) string {
 	t.Helper()
-	script, err := os.ReadFile("../../../httpapi/ui/opening.js")
+	script, err := os.ReadFile("../../../httpapi/internal/ui/opening.js")
 	require.NoError(t, err)
 	target, err := url.Parse(n.URL())
 	require.NoError(t, err)

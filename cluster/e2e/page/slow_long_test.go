@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/internal/testkit/browsertest"
 )
 
 func TestPageNamesABrokenLink(t *testing.T) {

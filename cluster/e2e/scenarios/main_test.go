@@ -12,11 +12,11 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/cluster/internal/simulated"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // Three relays send the rows of concurrent writers, while relays, leaders and PostgreSQL are killed and frozen. The log must have

@@ -17,8 +17,8 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The cluster goes back to an earlier moment, in each way, next to an idle, a busy and a frozen relay. The relay's token

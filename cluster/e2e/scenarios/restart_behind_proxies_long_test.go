@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/proxies"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // Restarts each node in turn behind all proxies of the manual, with the settings that it gives to the nodes.

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // Each fault loses a table, which is much of such a small store. So only the benchmark limits the bytes.

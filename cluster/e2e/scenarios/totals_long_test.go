@@ -19,7 +19,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // usageEvents returns events of which three in ten repeat an earlier one. They span the night in

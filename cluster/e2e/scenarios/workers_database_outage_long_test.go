@@ -22,10 +22,10 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // outageVariable is how long the database is locked, and outageEventsVariable is the number of

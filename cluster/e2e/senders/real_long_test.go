@@ -19,10 +19,10 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/proxies"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 var realProxies = map[route]proxies.Proxy{

@@ -20,7 +20,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/internal/testkit/apitest"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestEachSenderGetsWhatItNeeds(t *testing.T) {

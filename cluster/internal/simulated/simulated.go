@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/hooks"
 	"github.com/oncelog/oncelog/cluster/internal/launch"
-	"github.com/oncelog/oncelog/node/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/simnet"
 )
 
 // Cluster is a cluster with its network. Unlike with [cluster.Links], the faults also affect gossip.

@@ -21,9 +21,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // paymentsVariable sets how many payments the test makes at least. 100000 take six minutes.

@@ -23,8 +23,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // mailboxVariable makes the test binary run the example instead. It names the file that lists the mails.

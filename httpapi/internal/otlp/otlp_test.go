@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/internal/shipment"
 	"github.com/oncelog/oncelog/httpapi/internal/shipment/shipmenttest"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // inJSON returns a request with one resource and one scope.

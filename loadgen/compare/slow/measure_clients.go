@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // clientsStart is how long the clients have to leave a slow node: 10 of the fault's 25 s.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 func (b *benchmark) measureIdle(ctx context.Context) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/raftfsm"
 )

@@ -3,7 +3,7 @@ package archive
 import (
 	"fmt"
 
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node/place"
-	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // marker is an empty file that identifies the directory that the cluster has used before.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // TestSimulatedTurns checks the promises in each history of sim_turns_test.go. With -v, it prints how often a restore asks.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // lastNotesTimeout bounds how long notes delay a stop. Without them, nothing is lost, but a restore may have to ask.

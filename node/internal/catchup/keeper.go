@@ -10,10 +10,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/internal/consensus"
+	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/part"
-	"github.com/oncelog/oncelog/node/membership"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 const (

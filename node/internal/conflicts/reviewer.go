@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/internal/loglimit"
 	"github.com/oncelog/oncelog/node/internal/recent"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/consensus"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/internal/consensus"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // Purged returns the log index up to which none of this node's files contains an erased event.

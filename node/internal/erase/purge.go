@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 

@@ -3,7 +3,7 @@ package erase
 import (
 	"context"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/journal/journaltest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // crashed is a machine whose journal has gone around its file, and has entries that the store lacks.

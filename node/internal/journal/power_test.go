@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/journal"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // simulation does to a journal what Raft and a node do, at random.

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 // tolerance is how far a node's clock can be behind and still count as correct.

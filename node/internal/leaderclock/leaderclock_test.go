@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
 func TestALeaderWhoseClockIsBehindAsksTheOthers(t *testing.T) {

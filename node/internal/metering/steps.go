@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // idlePause is how often a node looks for work, such as a meter that isn't ready, or a hold that is due.

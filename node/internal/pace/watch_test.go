@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/rpc"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // network runs a Watch for each voter, on the virtual clock. Node 0 leads first.

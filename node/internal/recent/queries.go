@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/internal/loglimit"
 )
 
 const (

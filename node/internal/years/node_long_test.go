@@ -20,9 +20,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/consume"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/internal/consume"
+	"github.com/oncelog/oncelog/node/internal/membership"
+	"github.com/oncelog/oncelog/node/internal/retention"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"

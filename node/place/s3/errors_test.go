@@ -14,8 +14,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/s3test"
 	"github.com/oncelog/oncelog/node/place"
-	"github.com/oncelog/oncelog/node/place/s3/s3test"
 )
 
 func TestMain(m *testing.M) {

@@ -20,9 +20,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/s3test"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/place/s3/s3test"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The manual first lists the permissions that a key always needs, and then those for cleaning up.

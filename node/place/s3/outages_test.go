@@ -19,9 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // badNetwork fails every tenth request after it has received it, breaks a connection every breakBytes, and has

@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/place/s3/s3test"
+	"github.com/oncelog/oncelog/internal/testkit/s3test"
 )
 
 // inProcess is a transport without a network, so that tests can simulate time.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/internal/invariant"
 )
 
 const (

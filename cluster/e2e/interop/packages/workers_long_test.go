@@ -16,8 +16,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
+	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
 // job is a delivered event of [numbered].

@@ -13,8 +13,8 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // backedUp is a single node with backup-to.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cluster/bench"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/bench"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // A second benchmark with the same data must publish different events.

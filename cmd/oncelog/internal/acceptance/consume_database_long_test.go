@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 const payments = `{"topic":"payment","event_id":"P1","timestamp":"2026-01-01T10:00:00Z","source":"shop","payload":{"account":"ada","cents":5}}

@@ -14,8 +14,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // One bad event holds up the events of another customer in the same lane. The headline, which the

@@ -34,8 +34,8 @@ import (
 	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // example is a block of commands, followed by the block of their output.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // The orders 1 to 3 were sent, one row is set aside, and the orders 4 to 6 are waiting. The log already has

@@ -20,7 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // earlierExport returns a copy of an export in testdata. Each has two files, with the positions 1 to 3 and 4 to 7:

@@ -23,7 +23,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // forgetfulVariable makes the test binary run nodes that forget which events they have stored. So

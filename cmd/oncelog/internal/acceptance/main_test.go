@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/publish"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // repository is the path to the root of the repository.

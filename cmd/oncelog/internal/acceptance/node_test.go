@@ -26,7 +26,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/measure"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // serveArgs returns the arguments for a node with free ports.

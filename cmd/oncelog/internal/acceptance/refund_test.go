@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestRefund(t *testing.T) {

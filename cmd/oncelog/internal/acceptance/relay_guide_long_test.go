@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // guideBlock returns the first block of docs/outbox.md that has a language and contains a text.

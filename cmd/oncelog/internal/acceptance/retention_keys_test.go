@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestRetentionSaysWhatItRemovesAndAsksOnATerminal(t *testing.T) {

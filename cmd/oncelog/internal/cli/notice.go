@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // MeterOfNotice returns the meter that has stored an event. Anyone may use the notices' source, so that isn't enough.

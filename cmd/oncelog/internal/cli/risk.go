@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // MaxCounting is how long counting may delay a setting that removes data, which someone may need for a full disk.

@@ -1,6 +1,6 @@
 package cli
 
-import "github.com/oncelog/oncelog/httpapi/english"
+import "github.com/oncelog/oncelog/internal/english"
 
 // TopNote reports what --top has left out, and what it ranks by: the sum of a field, or the count if sum is "". Next to
 // a percentile or a maximum, people would expect it to rank by that.

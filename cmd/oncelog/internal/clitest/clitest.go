@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
 // Main runs the tests of a package in a known environment, and fails if they leave a goroutine behind.

@@ -1,6 +1,6 @@
 package console
 
-import "github.com/oncelog/oncelog/httpapi/english"
+import "github.com/oncelog/oncelog/internal/english"
 
 // Number is a number that is shown with commas between groups of three digits.
 type Number uint64

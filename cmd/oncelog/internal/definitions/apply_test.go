@@ -19,9 +19,9 @@ import (
 	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/ruleset"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func startNode(t *testing.T) *client.Client {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/node/schema"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
+	"github.com/oncelog/oncelog/internal/ruleset"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 

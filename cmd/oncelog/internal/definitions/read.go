@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/node/schema"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )

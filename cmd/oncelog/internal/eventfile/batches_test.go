@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 const oneEvent = `{"topic":"a","event_id":"1","timestamp":"2026-01-01T00:00:00Z","source":"t","payload":{}}`

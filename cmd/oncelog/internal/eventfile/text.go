@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // LineError explains why a line of the input can't be published.

@@ -23,8 +23,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
-	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/pin"
 )
 
 // fakeLog is a log whose topics have one letter each.

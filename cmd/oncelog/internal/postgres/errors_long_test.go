@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // The table has each class in PostgreSQL's list, and nothing that isn't in the list.

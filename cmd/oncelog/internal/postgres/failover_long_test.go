@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // The synchronous replica is away. A commit that stops waiting for it doesn't count, and the retry

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
 // shop is a database with a table of accounts.

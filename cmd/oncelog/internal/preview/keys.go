@@ -10,8 +10,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
 // PinnedKeys returns a warning if a date in the future will keep a new rule from letting the existing keys expire, or "".

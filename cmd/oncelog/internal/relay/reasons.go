@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // A reason explains why a row is set aside. It has a code, the problem and the remedy.

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Options describe what a [Relay] does.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 const (

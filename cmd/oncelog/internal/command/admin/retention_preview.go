@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
+	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
 // previewRetention shows what a rule would remove now.

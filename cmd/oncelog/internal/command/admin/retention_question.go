@@ -11,8 +11,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/retention/ruleset"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
 // confirmRule reports what a new rule would do, and asks if it could be a costly mistake. Without --keep-keys, it

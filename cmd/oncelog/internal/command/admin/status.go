@@ -19,8 +19,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 var errNoLeader = errors.New("the node that responded knows no leader")

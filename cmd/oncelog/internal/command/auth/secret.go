@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/node/security"
 )
 

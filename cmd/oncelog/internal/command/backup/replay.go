@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // eventsFolder is where "oncelog backup continuous" kept its exported events, next to [FullBackupsFolder].

@@ -16,9 +16,9 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place/s3"
-	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // restoreOptions are the flags of "backup restore".

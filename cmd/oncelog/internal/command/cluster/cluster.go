@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/node"
 )
 

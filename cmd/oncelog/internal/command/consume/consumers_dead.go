@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 func newConsumersDead(c *console.Console) *cobra.Command {

@@ -14,8 +14,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // databaseOptions are the flags of consume that need a database.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
-	"github.com/oncelog/oncelog/httpapi/english"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // eraseOptions are the flags and arguments of "export erase".

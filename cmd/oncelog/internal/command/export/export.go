@@ -20,9 +20,9 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/demo"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/demo"
 )
 
 // ErrVerification means that a check has failed. The report has the details.

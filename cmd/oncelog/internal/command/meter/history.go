@@ -18,7 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // holdOptions are the flags of hold. The flags for the event are the same as for publish.

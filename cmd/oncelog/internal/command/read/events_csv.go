@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 

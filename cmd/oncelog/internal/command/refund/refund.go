@@ -14,7 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/erase"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // command is one run of refund.

@@ -9,7 +9,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
-	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // source has the flags that name an outbox.

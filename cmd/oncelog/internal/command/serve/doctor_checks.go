@@ -22,11 +22,11 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/inbox"
+	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/node/transport"
 )
 

@@ -37,7 +37,7 @@ linters:
         vocabulary:
           list-mode: strict
           files: ["${config-path}/*.go", "!$test"]
-          allow: ["$gostd", github.com/oncelog/oncelog/internal/english]
+          allow: ["$gostd"]
           deny:
             - {pkg: net/http, desc: "the vocabulary knows no HTTP"}
         state-machine:
@@ -79,6 +79,7 @@ linters:
             - github.com/oncelog/oncelog/httpapi/access
             - github.com/oncelog/oncelog/httpapi/wire
             - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/health
             - github.com/oncelog/oncelog/internal/invariant
             - github.com/oncelog/oncelog/internal/loglimit
             - github.com/oncelog/oncelog/internal/pin
@@ -186,6 +187,8 @@ linters:
             - "!$test"
           allow:
             - github.com/oncelog/oncelog/httpapi/wire
+            - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/node/schema
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients import these helpers"}

@@ -37,7 +37,6 @@
 //   - A worker gets each event as a [Delivery]. If the work fails, [RetryAfter], [NotTried] and [GiveUp] control
 //     what happens next.
 //   - A [DeadLetter] is an event that a consumer stopped retrying.
-//   - You only need [ClaimRequest], [Claimed] and [Ack] to write your own worker loop.
 //
 // # Measure and limit usage
 //
@@ -64,7 +63,7 @@
 // # Monitor a cluster
 //
 //   - [Cluster] describes each node as a [Member].
-//   - A [Frame] is the cluster's state at one moment, and [HealthOf] sums it up in words.
+//   - A [Frame] is the cluster's state at one moment, and its [Health] sums it up in words.
 //   - [Stats] and [TopicStats] count the events.
 //   - [Audit] lists who changed what.
 //

@@ -110,6 +110,14 @@ func (e *Event) Validate() error {
 	return nil
 }
 
+// Validate returns a [*ValidationError] unless an event can have this key.
+func (k Key) Validate() error {
+	var f faults
+	f.add("/topic", nameFault(k.Topic))
+	f.add("/event_id", nameFault(k.EventID))
+	return f.err("key")
+}
+
 // nameFault describes what is wrong with a topic, an event_id or a source. It returns "" if nothing
 // is.
 func nameFault(s string) string {

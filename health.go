@@ -1,16 +1,5 @@
 package oncelog
 
-import (
-	"cmp"
-	"fmt"
-	"math"
-	"slices"
-	"strings"
-	"time"
-
-	"github.com/oncelog/oncelog/internal/english"
-)
-
 // Health describes the state of the cluster in words. The web page and the command line show the
 // same text.
 type Health struct {
@@ -36,537 +25,62 @@ const (
 	Bad Tone = "bad"
 )
 
-// HealthOf returns the health of the cluster in a frame. A node counts as silent if it hasn't
-// responded since the previous frame.
-func HealthOf(f *Frame) Health {
-	h := healthOfDisks(f).withSlowNodes(f).withCopies(f).withWaitingRewrites(f)
-	problems := ""
-	for _, m := range f.Cluster.Nodes {
-		if m.Problem == "" {
-			continue
-		}
-		problem := fmt.Sprintf("%s: %s.", m.Name, m.Problem)
-		if m.Name == f.Cluster.Leader { // the other nodes report the same problem
-			h = Health{Tone: Bad, Text: fmt.Sprintf("%s, %s leads, no events are accepted.", nodesThatRun(f), m.Name)}
-			problems = problem
-			break
-		}
-		problems = sentences(problems, problem)
-	}
-	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForRaftPort(f), adviceForClocks(f))
-	if h.Tone == Good && problems != "" {
-		h.Tone = Care
-	}
-	h.Advice = sentences(problems, h.Advice)
-	if f.Cluster.SecondLog != "" {
-		h.Tone = Bad
-		h.Text = "Two logs accept events that should be in one. " + h.Text
-		h.Advice = sentences("Another log: "+f.Cluster.SecondLog+".", h.Advice)
-	}
-	if f.Cluster.RestingRules > 0 && h.Tone != Bad {
-		h.Tone = Care
-		h.Advice += fmt.Sprintf(` This log was restored from a backup, `+
-			`and nothing is removed by its %s until you run "oncelog retention confirm".`,
-			english.Count(f.Cluster.RestingRules, "retention rule"))
-	}
-	h.Advice += endings(f)
-	return h.withBackup(f.Cluster.Backup).withLostChanges(f.Cluster.LostChanges).withConsumers(f.Consumers)
+// Slowness describes a voter whose commits as the leader would take much longer than another voter's.
+type Slowness struct {
+	Cause SlowCause `json:"cause"`
+	// Millis is the node's figure for the cause, in milliseconds. OthersMillis is the same figure for a faster voter.
+	Millis       float64 `json:"ms"`
+	OthersMillis float64 `json:"others_ms"`
 }
 
-// withBackup adds what is wrong with the backups. A warning doesn't change the tone.
-func (h Health) withBackup(b *BackupStatus) Health {
-	if b == nil {
-		return h
-	}
-	if b.Warning != "" {
-		h.Advice = sentences(h.Advice, "Check the backups ("+b.Warning+").")
-	}
-	if b.Problem == "" {
-		return h
-	}
-	h.Text = sentences(h.Text, "The backup is failing.")
-	problem := fmt.Sprintf("Copying to %s doesn't work (%s).", b.Place, b.Problem)
-	if h.Tone == Bad {
-		return Health{Bad, h.Text, sentences(h.Advice, problem)}
-	}
-	return Health{Care, h.Text, sentences(problem, h.Advice)}
+// SlowCause is what makes a node slow. Later versions may add causes.
+type SlowCause string
+
+// A node is slow for one of these causes.
+const (
+	// SlowDisk: the figure is how long a write to the Raft log takes.
+	SlowDisk SlowCause = "disk"
+	// SlowCPU: the figure is how long the node has to wait before it can run.
+	SlowCPU SlowCause = "cpu"
+	// SlowNetwork: some round trips to the other voters take long, or fail. The figure is their duration.
+	SlowNetwork SlowCause = "network"
+	// SlowDistance: all round trips take about equally long. That's normal if the node is far away.
+	SlowDistance SlowCause = "distance"
+)
+
+// BrokenLink describes two voters that both run, but can't reach each other.
+type BrokenLink struct {
+	// Nodes are their names.
+	Nodes [2]string `json:"nodes"`
+	// OnlyFullPackets means that small packets still arrive, which suggests a wrong MTU or heavy packet loss.
+	OnlyFullPackets bool `json:"only_full_packets,omitzero"`
 }
 
-// withLostChanges adds that a person must repeat changes. Until then, an erased event may be readable
-// or a revoked token valid.
-func (h Health) withLostChanges(lost []LostChange) Health {
-	if len(lost) == 0 {
-		return h
-	}
-	const advice = `The log that continues lacks what people have changed in a related log. ` +
-		`Repeat the changes that "oncelog status" lists, and then run "oncelog dismiss".`
-	return Health{Bad, sentences(h.Text, english.Count(len(lost), "change")+" must be repeated."), sentences(h.Advice, advice)}
+// Joins reports whether the node with a name is at one end of the link.
+func (l BrokenLink) Joins(name string) bool { return l.Nodes[0] == name || l.Nodes[1] == name }
+
+// HandoverWait explains why a leader keeps leading, although another voter would be much better.
+type HandoverWait struct {
+	Reason WaitReason `json:"reason"`
+	// SecondsLeft is 0 if the end of the wait is unknown.
+	SecondsLeft float64 `json:"seconds_left,omitzero"`
 }
 
-// sentences joins the sentences that aren't empty.
-func sentences(all ...string) string {
-	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), " ")
-}
+// WaitReason is why a handover waits. Later versions may add reasons.
+type WaitReason string
 
-func hasNoProblem(m Member) bool { return m.Problem == "" }
-
-// silent returns the voters that don't respond.
-func (f *Frame) silent() []Member {
-	silent, _ := partition(f.Cluster.Nodes, func(m Member) bool { return m.Role != Nonvoter && m.SeenAt.Before(f.At) })
-	return silent
-}
-
-// healthOfDisks returns the health of the voters, and names the nodes whose disks are nearly full.
-func healthOfDisks(f *Frame) Health {
-	c := &f.Cluster
-	running, _ := partition(c.Nodes, func(m Member) bool { return m.Status != Left && !m.SeenAt.Before(f.At) })
-	full, roomy := partition(running, func(m Member) bool { return m.DiskLow })
-	h := healthOfVoters(f, len(roomy))
-	silent := f.silent()
-	switch {
-	case len(full) == 0 || h.Tone == Bad:
-	case len(roomy) == 0:
-		return Health{
-			Bad,
-			fmt.Sprintf("%s, %s leads, the disks are nearly full, nothing can be stored.", nodesThatRun(f), c.Leader),
-			sentences(`What is stored is safe and can be read.`,
-				`Make room: "oncelog retention" removes old events, but a meter's --keep needs free space.`,
-				adviceForSilent(f, silent)),
-		}
-	case len(silent) > 0 && c.FailureTolerance == 0:
-		// A node stops when its disk is full, and the cluster needs every node that is still
-		// running.
-		h.Tone = Care
-		advice := fmt.Sprintf("The disk of %s is nearly full. Free some space there: if it fills up, writes stop.",
-			names(full))
-		h.Advice = sentences(h.Advice, advice)
-	default:
-		h.Tone = Care
-		h.Advice = fmt.Sprintf("No events are accepted by %s: the disk is nearly full. Free some space there. %s",
-			names(full), h.Advice)
-	}
-	return h
-}
-
-// nodesThatRun returns how many voters respond, such as "2 of 3 nodes".
-func nodesThatRun(f *Frame) string {
-	return fmt.Sprintf("%d of %s", f.Cluster.Voters-len(f.silent()), english.Count(f.Cluster.Voters, "node"))
-}
-
-// healthOfVoters returns the health of the cluster, apart from full disks. takers is how many nodes
-// have room for events: when the last of them fails, writes stop, even if there's still a majority.
-func healthOfVoters(f *Frame, takers int) Health {
-	c := &f.Cluster
-	silent := f.silent()
-	isBehind := func(m Member) bool { return m.Role != Nonvoter && !m.SeenAt.Before(f.At) && !m.Level }
-	behind, _ := partition(c.Nodes, isBehind)
-	nodes := nodesThatRun(f)
-	switch {
-	case c.Voters == 0:
-		return Health{Bad, "This node is not in a cluster yet.", adviceForNew(f)}
-	case len(c.BrokenLinks) > 0 && !f.Differ:
-		return healthOfLinks(f)
-	case c.Leader == "" && 2*len(silent) >= c.Voters:
-		// This node can't tell whether the other nodes are down or just unreachable.
-		return Health{Bad, nodes + ", no leader in reach, this node can't store events.", adviceWithoutLeader(f, silent)}
-	case c.Leader == "":
-		return Health{Bad, nodes + ", no leader, nothing can be stored.", adviceWithoutLeader(f, silent)}
-	case f.Differ:
-		return Health{
-			Bad, fmt.Sprintf("%s, %s leads, the copies are not identical.", nodes, c.Leader),
-			`Run "oncelog verify", and stop the node that is alone with its digest.`,
-		}
-	case c.Voters == 1 && c.Backup != nil && c.Backup.CopiedEntry > 0:
-		return Health{Good, fmt.Sprintf("1 node, %s leads, the only other copy is the backup.", c.Leader), adviceForFew(f)}
-	case c.Voters == 1:
-		return Health{Good, fmt.Sprintf("1 node, %s leads, there is no copy.", c.Leader), adviceForFew(f)}
-	}
-	nodes += fmt.Sprintf(", %s leads, ", c.Leader)
-	tolerance := max(0, min(c.FailureTolerance, takers-1))
-	switch {
-	case len(silent) > 0:
-		tone, survives := survival(tolerance, "more failure")
-		return Health{tone, nodes + survives, adviceForSilent(f, silent)}
-	case len(behind) > 0:
-		tone, _ := survival(tolerance, "failure")
-		return Health{
-			tone, nodes + names(behind) + plural(behind, " is", " are") + " catching up.",
-			lagOf(behind) + " to go.",
-		}
-	}
-	tone, survives := survival(tolerance, "failure")
-	if c.Voters == 2 {
-		return Health{tone, nodes + survives, adviceForFew(f)}
-	}
-	return Health{tone, nodes + survives, proof(f)}
-}
-
-// survival describes how many more failures the cluster survives.
-func survival(tolerance int, noun string) (Tone, string) {
-	if tolerance == 0 {
-		return Care, "one more failure stops writes."
-	}
-	return Good, fmt.Sprintf("the cluster survives %s.", english.Count(tolerance, noun))
-}
-
-// adviceForNew is for a node that isn't in a cluster yet. It names the nodes that are.
-func adviceForNew(f *Frame) string {
-	founded, _ := partition(f.Cluster.Nodes, func(m Member) bool { return m.AppliedIndex > 0 })
-	if len(founded) == 0 {
-		return "It waits for the other nodes. Its output lists them."
-	}
-	return fmt.Sprintf("It waits for the cluster of %s. To see what that cluster needs: oncelog status --targets %s",
-		names(founded), founded[0].HTTPAddr)
-}
-
-// adviceForFew explains how to add nodes to a cluster of one or two. That's the size of a cluster
-// that was just restored from a backup, or recovered after the other nodes were lost.
-func adviceForFew(f *Frame) string {
-	if slices.ContainsFunc(f.Cluster.Nodes, func(m Member) bool { return m.TestClock }) {
-		return "" // it can have neither backups nor more nodes
-	}
-	if f.Stats.Unique == 0 && f.Cluster.Backup == nil {
-		return "To keep a copy in a bucket, set backup-to."
-	}
-	joining, _ := partition(f.Cluster.Nodes, func(m Member) bool {
-		return m.Role == Nonvoter && m.Status != Left && !m.SeenAt.Before(f.At)
-	})
-	missing := 3 - f.Cluster.Voters - len(joining)
-	if missing <= 0 {
-		return fmt.Sprintf("The cluster will survive a failure once %s can vote.", names(joining))
-	}
-	join := "HOST:7946"
-	for _, m := range f.Cluster.Nodes {
-		if m.Name == f.Cluster.Leader && m.GossipAddr != "" {
-			join = m.GossipAddr
-		}
-	}
-	return fmt.Sprintf("To survive a failure, the cluster needs three nodes. "+
-		"Start %s, each with its own name, an empty directory and --join %s.",
-		english.Count(missing, "more node"), join)
-}
-
-// adviceWithoutLeader names the silent voters that could restore the majority.
-func adviceWithoutLeader(f *Frame, silent []Member) string {
-	voters := f.Cluster.Voters
-	missing := voters/2 + 1 - (voters - len(silent))
-	replaced, others := partition(silent, f.isReplaced)
-	_, others = partition(others, f.isLockedOut)
-	if ready, _ := partition(others, hasNoProblem); missing <= len(ready) {
-		others = ready
-	}
-	switch {
-	case missing <= 0:
-		return "What is stored is safe. The nodes are choosing a leader."
-	case missing > len(others) && len(replaced) == 0:
-		return "What is stored is safe."
-	case missing > len(others):
-		return fmt.Sprintf("What is stored is safe. %s %s started with an empty directory: "+
-			"start %s again with the old one. If that is lost, follow docs/recovery.md, \"A lost majority\".",
-			names(replaced), plural(replaced, "was", "were"), plural(replaced, "it", "them"))
-	}
-	advice := fmt.Sprintf("What is stored is safe. %s %s respond. %s: %s will do. %s",
-		names(others), plural(others, "doesn't", "don't"),
-		ifStopped(others), english.Count(missing, "more node"), ifRunning(others))
-	if len(others) > voters/2 {
-		return advice + ": they may be storing events without this node."
-	}
-	return advice + "."
-}
-
-// ifStopped and ifRunning return the advice for both causes of silence. A node that is frozen or cut off
-// looks like a stopped node.
-func ifStopped(silent []Member) string {
-	return plural(silent, "If it has stopped, start it", "If they have stopped, start them")
-}
-
-func ifRunning(silent []Member) string {
-	return "Otherwise, check " + plural(silent, "its machine", "their machines") + " and the network"
-}
-
-// adviceForSilent explains why nodes are silent or since when, and what to do about it. It leaves
-// out nodes that have a problem or another secret, because HealthOf explains those.
-func adviceForSilent(f *Frame, silent []Member) string {
-	replaced, silent := partition(silent, f.isReplaced)
-	silent, _ = partition(silent, func(m Member) bool { return hasNoProblem(m) && !f.isLockedOut(m) })
-	var advice []string
-	if len(silent) > 0 {
-		last := slices.MinFunc(silent, func(a, b Member) int { return a.SeenAt.Compare(b.SeenAt) }).SeenAt.In(f.At.Location())
-		said := "last responded at " + last.Format(time.TimeOnly)
-		if day := last.Format(time.DateOnly); day != f.At.Format(time.DateOnly) {
-			said += " on " + day
-		}
-		if last.IsZero() {
-			said = "hasn't responded yet"
-		}
-		advice = append(advice, fmt.Sprintf("%s %s. %s again with the same directory. %s.",
-			names(silent), said, ifStopped(silent), ifRunning(silent)))
-	}
-	for _, m := range silent {
-		switch m.CatchUp {
-		case FromLog:
-			advice = append(advice, m.Name+" can still catch up from the log.")
-		case FromCopy:
-			advice = append(advice, m.Name+" will need a full copy of the data.")
-		}
-	}
-	if len(replaced) > 0 {
-		const format = "%s %s started with an empty directory, and gets the vote back with a whole copy."
-		advice = append(advice, fmt.Sprintf(format, names(replaced), plural(replaced, "was", "were")))
-	}
-	return strings.Join(advice, " ")
-}
-
-// isReplaced reports whether a new node is running under the name of a silent node.
-func (f *Frame) isReplaced(m Member) bool {
-	return slices.ContainsFunc(f.Cluster.Nodes, func(other Member) bool {
-		return other.Name == m.Name && other.ID != m.ID && !other.SeenAt.Before(f.At)
-	})
-}
-
-// secrets returns the ids of the secrets that the node that made the frame accepts.
-func (f *Frame) secrets() []string {
-	for _, m := range f.Cluster.Nodes {
-		if m.Name == f.Node && !m.SeenAt.Before(f.At) {
-			return m.Secrets
-		}
-	}
-	return nil
-}
-
-// isLockedOut reports whether a silent node can't connect, because it or the node that made the
-// frame uses a secret that the other doesn't accept.
-func (f *Frame) isLockedOut(m Member) bool {
-	own := f.secrets()
-	if len(own) == 0 || len(m.Secrets) == 0 {
-		return false
-	}
-	return !slices.Contains(own, m.Secrets[0]) || !slices.Contains(m.Secrets, own[0])
-}
-
-// adviceForSecrets names the nodes whose secret files differ from the file of the node that made
-// the frame.
-func adviceForSecrets(f *Frame) string {
-	own := f.secrets()
-	differ, _ := partition(f.Cluster.Nodes, func(m Member) bool {
-		return len(m.Secrets) > 0 && !slices.Equal(m.Secrets, own) && m.Status != Left && !f.isReplaced(m)
-	})
-	if len(own) == 0 || len(differ) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("The secrets of %s differ from those of %s: copy the newest secret file to every node.",
-		names(differ), f.Node)
-}
-
-// clockTolerance is how much clocks may differ. It allows for busy nodes, whose times arrive late.
-const clockTolerance = 10 * time.Second
-
-// adviceForClocks names the nodes whose clocks differ from the clocks of at least half of the
-// nodes.
-func adviceForClocks(f *Frame) string {
-	// A test clock is shared, but may skip between two nodes' responses.
-	told, _ := partition(f.Cluster.Nodes, func(m Member) bool {
-		return !m.Clock.IsZero() && !m.TestClock && !m.SeenAt.Before(f.At)
-	})
-	var most time.Duration
-	wrong, _ := partition(told, func(m Member) bool {
-		differ := 0
-		for _, other := range told {
-			if by := m.Clock.Sub(other.Clock).Abs(); by > clockTolerance {
-				differ++
-				most = max(most, by)
-			}
-		}
-		return differ > 0 && 2*differ >= len(told)
-	})
-	by := most.Round(time.Second).String()
-	if days := int(most.Hours() / 24); days > 1 {
-		by = english.Count(days, "day")
-	}
-	switch len(wrong) {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprintf("The clock of %s is wrong by %s: run NTP on it.", wrong[0].Name, by)
-	}
-	return fmt.Sprintf("The clocks of %s differ by %s: run NTP on them.", names(wrong), by)
-}
-
-// endsSoon is how long before it expires a token or a certificate is mentioned.
-const endsSoon = 30 * 24 * time.Hour
-
-// endings names the tokens and certificates that expire soon. Unless it's "", the text begins with
-// a space.
-func endings(f *Frame) (text string) {
-	soon := func(end time.Time) bool { return !end.IsZero() && end.Before(f.At.Add(endsSoon)) }
-	if end := f.Cluster.TokenExpires; soon(end) {
-		text = fmt.Sprintf(` A token expires on %s: "oncelog token list" shows which.`, end.Format(time.DateOnly))
-	}
-	ending, _ := partition(f.Cluster.Nodes, func(m Member) bool { return soon(m.CertificateExpires) })
-	if len(ending) > 0 {
-		byExpiry := func(a, b Member) int { return a.CertificateExpires.Compare(b.CertificateExpires) }
-		first := slices.MinFunc(ending, byExpiry).CertificateExpires
-		text += fmt.Sprintf(" The API's certificate of %s expires on %s: replace the file.",
-			names(ending), first.Format(time.DateOnly))
-	}
-	return text
-}
-
-// proof explains why a healthy cluster can be trusted, or how to start if the log is empty.
-func proof(f *Frame) string {
-	switch {
-	case f.Stats.Unique == 0:
-		return "The log is empty. To add events, see: oncelog publish --help"
-	case f.AgreedEvents == 0:
-		return "All nodes are up to date."
-	}
-	return fmt.Sprintf("All copies are identical up to event %s.", english.Number(f.AgreedEvents))
-}
-
-// lagOf returns how many log entries the slowest of the members still has to apply.
-func lagOf(members []Member) string {
-	most := slices.MaxFunc(members, func(a, b Member) int { return cmp.Compare(a.Lag, b.Lag) }).Lag
-	if most == 1 {
-		return "1 log entry"
-	}
-	return english.Number(most) + " log entries"
-}
-
-func names(members []Member) string {
-	all := make([]string, len(members))
-	for i, m := range members {
-		all[i] = m.Name
-	}
-	return strings.Join(all, " and ")
-}
-
-// partition returns the members for which is returns true, and the others.
-func partition[T any](members []T, is func(T) bool) (these, others []T) {
-	for _, m := range members {
-		if is(m) {
-			these = append(these, m)
-		} else {
-			others = append(others, m)
-		}
-	}
-	return these, others
-}
-
-// plural returns the word that fits the number of members.
-func plural[T any](members []T, one, many string) string {
-	if len(members) == 1 {
-		return one
-	}
-	return many
-}
-
-// withConsumers adds the consumers that are stuck or blocked to the health of a cluster. It
-// explains the first one, and counts the others.
-func (h Health) withConsumers(consumers []Consumer) Health {
-	var first *Consumer
-	stuck := 0
-	for i, c := range consumers {
-		if c.Stuck != 0 || c.Blocked != "" {
-			stuck++
-			if stuck == 1 {
-				first = &consumers[i]
-			}
-		}
-	}
-	// If the cluster can't store events, workers can't report either, so the consumer isn't the cause.
-	if stuck == 0 || h.Tone == Bad {
-		return h
-	}
-	text := fmt.Sprintf("The consumer %s is stuck.", first.Name)
-	if stuck > 1 {
-		text = fmt.Sprintf("The consumer %s and %s are stuck.", first.Name, english.Count(stuck-1, "other"))
-	}
-	return Health{Care, sentences(h.Text, text), sentences(adviceForConsumer(first), h.Advice)}
-}
-
-func adviceForConsumer(c *Consumer) string {
-	if c.Blocked == BlockedByRetention {
-		return fmt.Sprintf(`%s is blocked, because retention has removed events that it hadn't processed: `+
-			`"oncelog consumers seek %[1]s 0" restarts it at the oldest event that is left.`, c.Name)
-	}
-	if c.Blocked != "" {
-		return fmt.Sprintf(`%s delivers no events, because it has too many dead letters: `+
-			`"oncelog consumers dead %[1]s" lists them.`, c.Name)
-	}
-	waiting := "no other event waits for it"
-	others := c.Lag - min(c.Lag, uint64(c.Failing))
-	switch {
-	case c.Waiting == 1:
-		waiting = "1 event is held up"
-	case c.Waiting > 1 && c.Lag >= MaxLag: // nodes stop counting there
-		waiting = "at least " + english.Number(c.Waiting) + " events are held up"
-	case c.Waiting > 1:
-		waiting = english.Number(c.Waiting) + " events are held up"
-	case others == 1:
-		waiting = "1 other event is waiting for a worker"
-	case others > 1:
-		waiting = english.Number(others) + " other events are waiting for a worker"
-	}
-	return fmt.Sprintf(`Event %d has been failing for minutes, and %s: "oncelog consumers show %s" shows why.`,
-		c.Stuck, waiting, c.Name)
-}
-
-// withCopies adds how far the copies have come. A node without room needs a person.
-func (h Health) withCopies(f *Frame) Health {
-	copies := ""
-	for _, m := range f.Cluster.Nodes {
-		// Without a leader, no copy advances, and other advice matters more.
-		if m.Copy == nil || m.SeenAt.Before(f.At) || f.Cluster.Leader == "" {
-			continue
-		}
-		copies = sentences(copies, adviceForCopy(&m))
-		if m.Copy.Stage == CopyNoRoom && h.Tone == Good {
-			h.Tone = Care
-		}
-	}
-	h.Advice = sentences(copies, h.Advice)
-	return h
-}
-
-func adviceForCopy(m *Member) string {
-	c := m.Copy
-	if c.Stage == CopyNoRoom {
-		return fmt.Sprintf("%s has no room for a copy of the store: it needs %s of free disk space, and has %s. "+
-			"Free some space there or enlarge its disk, and it continues by itself.",
-			m.Name, english.Size(c.NeededBytes), english.Size(m.DiskFree))
-	}
-	text := fmt.Sprintf("%s is %s a copy of the store: %d%% of %s", m.Name, c.Stage, int(100*c.Done), english.Size(c.Bytes))
-	if c.SecondsLeft == 0 {
-		return text + "."
-	}
-	text += ", about " + timeText(c.SecondsLeft) + " left"
-	if c.Stage == CopyReceiving {
-		text += " before it verifies the copy"
-	}
-	return text + "."
-}
-
-// withWaitingRewrites explains why nodes stay pending, or don't free disk space. The wait ends on its own, so it
-// doesn't change the tone.
-func (h Health) withWaitingRewrites(f *Frame) Health {
-	for _, m := range f.Cluster.Nodes {
-		if m.RewriteLacksBytes == 0 || m.SeenAt.Before(f.At) {
-			continue
-		}
-		h.Advice = sentences(h.Advice, fmt.Sprintf("%s is waiting to delete erased or removed events from its files, "+
-			"because a backup or a copy still needs the old files. It continues when that ends, "+
-			"or when its disk has another %s free.", m.Name, english.Size(max(m.RewriteLacksBytes, 1<<20))))
-	}
-	return h
-}
-
-func timeText(seconds float64) string {
-	const minute, hour = 60, 3600
-	switch {
-	case seconds < 2*minute:
-		return english.Count(int(seconds), "second")
-	case seconds < 2*hour:
-		return english.Count(int(math.Round(seconds/minute)), "minute")
-	}
-	return english.Count(int(math.Round(seconds/hour)), "hour")
-}
+// A handover waits for one of these reasons.
+const (
+	// WaitDisabled: the leader has the setting disable-slow-handover.
+	WaitDisabled WaitReason = "disabled"
+	// WaitNoSuccessor: the better voters can't lead now, for example because their disks are nearly full.
+	WaitNoSuccessor WaitReason = "no_successor"
+	// WaitNamed: a person has named the leader, and it hasn't become much slower since then.
+	WaitNamed WaitReason = "named"
+	// WaitRecent: another node has handed over in the last ten minutes.
+	WaitRecent WaitReason = "recent"
+	// WaitCopy: a node is getting a copy of the store, which a new leader would restart.
+	WaitCopy WaitReason = "copy"
+	// WaitRetry: the leader has just tried to hand over.
+	WaitRetry WaitReason = "retry"
+)

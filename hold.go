@@ -68,15 +68,6 @@ func (h *Hold) Validate() error {
 	return f.err("hold")
 }
 
-// CheckRelease returns a [*ValidationError] unless a hold can have this key and holder.
-func CheckRelease(key Key, holder string) error {
-	var f faults
-	f.add("/topic", nameFault(key.Topic))
-	f.add("/event_id", nameFault(key.EventID))
-	f.add("/holder", holderFault(holder))
-	return f.err("release")
-}
-
 // CheckHolder returns a [*ValidationError] unless a text can be a [Hold.Holder].
 func CheckHolder(holder string) error {
 	var f faults

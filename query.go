@@ -3,7 +3,6 @@ package oncelog
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -173,20 +172,6 @@ func (w Warning) String() string {
 		return w.Detail
 	}
 	return fmt.Sprintf("%s %q: %s", w.Parameter, w.Value, w.Detail)
-}
-
-// RemovedWarning returns the warning for totals that may lack some of count removed events.
-func RemovedWarning(count uint64) Warning {
-	events := strconv.FormatUint(count, 10)
-	for i := len(events) - 3; i > 0; i -= 3 {
-		events = events[:i] + "," + events[i:]
-	}
-	events += " event"
-	if count != 1 {
-		events += "s"
-	}
-	detail := "retention has removed " + events + " of these topics; totals may lack them"
-	return Warning{Code: WarnRemoved, Detail: detail}
 }
 
 // WarningCode is the kind of a [Warning]. Later versions may add codes.

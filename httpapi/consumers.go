@@ -203,7 +203,7 @@ func (s *Server) ack(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Acked, error) {
+	return answerWith(s, w, r, func(ctx context.Context) (*wire.Acked, error) {
 		acked, err := s.cfg.Consumers.Ack(ctx, r.PathValue("name"), ack)
 		return &acked, asUnknown(err)
 	}, wire.AppendAcked)
@@ -244,7 +244,7 @@ func (s *Server) send(w http.ResponseWriter, r *http.Request, sc *scratch, text 
 
 // takeClaim returns the events for a worker. It waits for events only after the ack was applied and
 // nothing was found. So the wait can end at any time, with an empty response.
-func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claimed oncelog.Claimed, err error) {
+func (s *Server) takeClaim(r *http.Request, request wire.ClaimRequest) (claimed wire.Claimed, err error) {
 	timeout, err := s.timeout(r.Header)
 	if err != nil {
 		return claimed, err
@@ -272,8 +272,8 @@ func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claim
 // closes its sending side, when its token ends, when the log rejects requests, and when the node
 // stops. If the worker was given events just before that, it gets them again with its next claim.
 func (s *Server) awaitClaim(
-	r *http.Request, request oncelog.ClaimRequest, timeout time.Duration,
-) (oncelog.Claimed, error) {
+	r *http.Request, request wire.ClaimRequest, timeout time.Duration,
+) (wire.Claimed, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout+request.Wait)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
@@ -284,7 +284,7 @@ func (s *Server) awaitClaim(
 	peerOf(r).start(r.Context(), cancel)
 	claimed, err := s.cfg.Consumers.Claim(ctx, r.PathValue("name"), request)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		claimed, err = oncelog.Claimed{}, nil
+		claimed, err = wire.Claimed{}, nil
 	}
 	if err == nil && claimed.Claim == 0 {
 		err = context.Cause(s.cfg.Serving()) // "no events" would be wrong, because they go to another log

@@ -196,7 +196,7 @@ func TestAckOfAWaitingClaimCounts(t *testing.T) {
 		log := new(fakeLog)
 		newConsumer(t, log)
 		publishTo(t, log, "order")
-		claimed, err := log.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+		claimed, err := log.Claim(t.Context(), "c", wire.ClaimRequest{Member: "a"})
 		require.NoError(t, err)
 		body := fmt.Sprintf(`{"member":"a","wait":30,"ack":{"claim":%d,"through":%d}}`, claimed.Claim, claimed.Through)
 		answer, hangUp := claimOf(t, newServer(t, log), body)
@@ -249,11 +249,11 @@ func TestDeadLettersHavePages(t *testing.T) {
 	log := new(fakeLog).fill(60, `{"text":"`+strings.Repeat("x", 50_000)+`"}`)
 	_, _, err := log.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
 	require.NoError(t, err)
-	claimed, err := log.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+	claimed, err := log.Claim(t.Context(), "c", wire.ClaimRequest{Member: "a"})
 	require.NoError(t, err)
-	ack := oncelog.Ack{Claim: claimed.Claim}
+	ack := wire.Ack{Claim: claimed.Claim}
 	for _, e := range claimed.Events {
-		ack.Failed = append(ack.Failed, oncelog.Failure{ID: e.ID, GiveUp: true})
+		ack.Failed = append(ack.Failed, wire.Failure{ID: e.ID, GiveUp: true})
 	}
 	_, err = log.Ack(t.Context(), "c", ack)
 	require.NoError(t, err)

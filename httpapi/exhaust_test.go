@@ -80,11 +80,11 @@ func TestTheLongestAckIsAccepted(t *testing.T) {
 	t.Parallel()
 	log := new(fakeLog)
 	require.Equal(t, http.StatusCreated, call(t, log, "PUT", "/consumers/a", "{}", asJSON).Code)
-	ack := oncelog.Ack{Claim: 1}
+	ack := wire.Ack{Claim: 1}
 	for i := range uint64(oncelog.MaxClaimEvents) {
 		pause := oncelog.MaxRetryPause
 		ack.Events = append(ack.Events, 1e18+i)
-		ack.Failed = append(ack.Failed, oncelog.Failure{ID: 1e18 + i, Reason: strings.Repeat("\x1b", oncelog.MaxReasonBytes), Retry: &pause, GiveUp: true})
+		ack.Failed = append(ack.Failed, wire.Failure{ID: 1e18 + i, Reason: strings.Repeat("\x1b", oncelog.MaxReasonBytes), Retry: &pause, GiveUp: true})
 	}
 	body, err := wire.AppendAck(nil, &ack)
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // fakeConsumers are the consumers of a fakeLog. Each has a single lane, and therefore one claim at
@@ -114,10 +115,10 @@ func (l *fakeLog) RemoveConsumer(_ context.Context, name string) error {
 }
 
 // Claim gives a worker the events that match, even while another worker has them.
-func (l *fakeLog) Claim(ctx context.Context, name string, r oncelog.ClaimRequest) (oncelog.Claimed, error) {
+func (l *fakeLog) Claim(ctx context.Context, name string, r wire.ClaimRequest) (wire.Claimed, error) {
 	if r.Ack != nil {
 		if _, err := l.Ack(ctx, name, *r.Ack); err != nil {
-			return oncelog.Claimed{}, err
+			return wire.Claimed{}, err
 		}
 	}
 	waiting, cancel := context.WithTimeout(ctx, r.Wait)
@@ -143,7 +144,7 @@ func (l *fakeLog) count() uint64 {
 	return uint64(len(l.records))
 }
 
-func (l *fakeLog) take(name string, r *oncelog.ClaimRequest) (got oncelog.Claimed, _ error) {
+func (l *fakeLog) take(name string, r *wire.ClaimRequest) (got wire.Claimed, _ error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c, err := l.find(name)
@@ -168,15 +169,15 @@ func (l *fakeLog) take(name string, r *oncelog.ClaimRequest) (got oncelog.Claime
 	return got, nil
 }
 
-func (l *fakeLog) Ack(_ context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
+func (l *fakeLog) Ack(_ context.Context, name string, a wire.Ack) (wire.Acked, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c, err := l.find(name)
 	if err != nil {
-		return oncelog.Acked{}, err
+		return wire.Acked{}, err
 	}
 	if len(c.Claims) == 0 || c.Claims[0].Claim != a.Claim {
-		return oncelog.Acked{}, oncelog.ErrClaimLost
+		return wire.Acked{}, oncelog.ErrClaimLost
 	}
 	c.Done = max(c.Done, a.Through)
 	for _, f := range a.Failed {
@@ -189,7 +190,7 @@ func (l *fakeLog) Ack(_ context.Context, name string, a oncelog.Ack) (oncelog.Ac
 	if left == 0 || a.Release {
 		c.Claims, left = nil, 0
 	}
-	return oncelog.Acked{Claim: a.Claim, Left: left, Lease: c.Lease}, nil
+	return wire.Acked{Claim: a.Claim, Left: left, Lease: c.Lease}, nil
 }
 
 func (l *fakeLog) SeekConsumer(_ context.Context, name string, after uint64) (oncelog.Consumer, error) {

@@ -138,7 +138,7 @@ func (s *Server) release(w http.ResponseWriter, r *http.Request) error {
 	}
 	key := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}
 	holder := p.values.Get("holder")
-	if invalid, ok := errors.AsType[*oncelog.ValidationError](oncelog.CheckRelease(key, holder)); ok {
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](wire.CheckRelease(key, holder)); ok {
 		fault := invalid.Fields[0]
 		return badRequest("the parameter %s %s; a release needs the topic, event_id and holder of its hold",
 			strings.TrimPrefix(fault.Pointer, "/"), fault.Detail)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // Log is everything that a [Server] needs from its node. Only package node implements it, and any release can add methods.
@@ -145,9 +146,9 @@ type Consumers interface {
 	Consumer(ctx context.Context, name string) (oncelog.Consumer, error)
 	RemoveConsumer(ctx context.Context, name string) error
 	// Claim gives a worker events. The result is empty if there were none in time.
-	Claim(ctx context.Context, name string, r oncelog.ClaimRequest) (oncelog.Claimed, error)
+	Claim(ctx context.Context, name string, r wire.ClaimRequest) (wire.Claimed, error)
 	// Ack returns [oncelog.ErrClaimLost] if the claim has ended.
-	Ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error)
+	Ack(ctx context.Context, name string, a wire.Ack) (wire.Acked, error)
 	// SeekConsumer ends all claims and continues after an event. after has the same meaning as
 	// [oncelog.ConsumerSettings.After].
 	SeekConsumer(ctx context.Context, name string, after uint64) (oncelog.Consumer, error)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // keyed returns events with ten different customers in turn.
@@ -42,7 +43,7 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 		var members sync.WaitGroup
 		for i, n := range nodes {
 			members.Go(func() {
-				r := oncelog.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
+				r := wire.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
 				for {
 					got, err := n.consumers.Claim(t.Context(), "mailer", r)
 					if err != nil {
@@ -56,7 +57,7 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 					}
 					mu.Unlock()
 					if r.Ack = nil; got.Claim > 0 {
-						r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+						r.Ack = &wire.Ack{Claim: got.Claim, Through: got.Through}
 					} else {
 						return
 					}
@@ -105,37 +106,37 @@ func TestAcksOfAClaim(t *testing.T) {
 	require.NoError(t, err)
 	_, _, err = k.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, MaxAttempts: 2})
 	require.NoError(t, err)
-	claim := func(member string) oncelog.Claimed {
-		got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: member, Wait: oncelog.MaxClaimWait})
+	claim := func(member string) wire.Claimed {
+		got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: member, Wait: oncelog.MaxClaimWait})
 		require.NoError(t, err)
 		return got
 	}
-	ack := func(a oncelog.Ack) int {
+	ack := func(a wire.Ack) int {
 		done, err := k.Ack(t.Context(), "c", a)
 		require.NoError(t, err)
 		return done.Left
 	}
 	first := claim("a")
 	require.Len(t, first.Events, 10)
-	require.Equal(t, 7, ack(oncelog.Ack{Claim: first.Claim, Through: 3}))
-	require.Equal(t, 7, ack(oncelog.Ack{Claim: first.Claim}), "it is still at it")
-	require.Equal(t, 5, ack(oncelog.Ack{Claim: first.Claim, Events: []uint64{5}}), "5 settles 4, which is before it")
-	_, err = k.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Failed: []oncelog.Failure{{ID: 8}}})
+	require.Equal(t, 7, ack(wire.Ack{Claim: first.Claim, Through: 3}))
+	require.Equal(t, 7, ack(wire.Ack{Claim: first.Claim}), "it is still at it")
+	require.Equal(t, 5, ack(wire.Ack{Claim: first.Claim, Events: []uint64{5}}), "5 settles 4, which is before it")
+	_, err = k.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Failed: []wire.Failure{{ID: 8}}})
 	require.ErrorContains(t, err, "/failed/0/id must be the first event of its lane that is not done: event 6 is before it")
-	_, err = k.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Events: []uint64{11}})
+	_, err = k.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Events: []uint64{11}})
 	require.ErrorContains(t, err, "/events/0 must be an event of the claim, whose last one is 10")
 
-	failed := oncelog.Ack{Claim: first.Claim, Through: 10, Failed: []oncelog.Failure{{ID: 7, Reason: "no such customer", Retry: new(time.Duration)}}}
+	failed := wire.Ack{Claim: first.Claim, Through: 10, Failed: []wire.Failure{{ID: 7, Reason: "no such customer", Retry: new(time.Duration)}}}
 	require.Zero(t, ack(failed), "the lane is given back")
 	require.Zero(t, ack(failed), "said again, it is answered as before")
-	_, err = k.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 10})
+	_, err = k.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Through: 10})
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
 
 	second := claim("b")
 	require.Len(t, second.Events, 1, "what has failed is alone")
 	require.Equal(t, uint64(7), second.Events[0].ID)
 	require.Equal(t, 2, second.Events[0].Attempt)
-	require.Zero(t, ack(oncelog.Ack{Claim: second.Claim, Failed: []oncelog.Failure{{ID: 7, Reason: "still none"}}}))
+	require.Zero(t, ack(wire.Ack{Claim: second.Claim, Failed: []wire.Failure{{ID: 7, Reason: "still none"}}}))
 	letters, err := k.DeadLetters(t.Context(), "c", 0, 10)
 	require.NoError(t, err)
 	require.Len(t, letters, 1)
@@ -149,9 +150,9 @@ func TestAcksOfAClaim(t *testing.T) {
 	require.Len(t, third.Events, 3)
 	again := claim("a")
 	require.Equal(t, third.Events[0].ID, again.Events[0].ID, "its answer was lost: it gets the same events")
-	_, err = k.Ack(t.Context(), "c", oncelog.Ack{Claim: third.Claim, Through: 10})
+	_, err = k.Ack(t.Context(), "c", wire.Ack{Claim: third.Claim, Through: 10})
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
-	require.Zero(t, ack(oncelog.Ack{Claim: again.Claim, Release: true}))
+	require.Zero(t, ack(wire.Ack{Claim: again.Claim, Release: true}))
 	require.Len(t, claim("b").Events, 3)
 	c, err := k.SeekConsumer(t.Context(), "c", oncelog.Newest)
 	require.NoError(t, err)
@@ -190,7 +191,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	if before {
 		asked.faults.shut()
 	}
-	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+	first, err := leader.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "a"})
 	require.NoError(t, err)
 	require.Len(t, first.Events, 10)
 	for _, n := range nodes {
@@ -198,9 +199,9 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 			require.Eventually(t, func() bool { return n.group.FSM.Consumers().LastClaim == first.Claim }, time.Minute, time.Millisecond)
 		}
 	}
-	second := make(chan oncelog.Claimed, 1)
+	second := make(chan wire.Claimed, 1)
 	go func() {
-		got, _ := others[1].consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
+		got, _ := others[1].consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
 		second <- got
 	}()
 	for _, n := range nodes {
@@ -208,7 +209,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	}
 	renewed := make(chan error, 1)
 	go func() {
-		done, err := asked.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+		done, err := asked.consumers.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Through: 5})
 		if err == nil && done.Left != 5 {
 			err = fmt.Errorf("%d events are left", done.Left)
 		}
@@ -227,7 +228,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	require.Less(t, time.Since(silent), shortLease+time.Second)
 	require.Len(t, got.Events, 1, "what was in the hands of a dead member is alone")
 	require.Equal(t, uint64(6), got.Events[0].ID)
-	_, err = leader.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 10})
+	_, err = leader.consumers.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Through: 10})
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
 }
 
@@ -245,15 +246,15 @@ func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 		awaitSameState(t, nodes)
 		hangs := others[0].faults
 		hangs.shut()
-		first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+		first, err := leader.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "a"})
 		require.NoError(t, err)
 		go func() {
-			_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
+			_, _ = leader.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
 		}()
-		var done oncelog.Acked
+		var done wire.Acked
 		var acking sync.WaitGroup
 		acking.Go(func() {
-			done, err = others[0].consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+			done, err = others[0].consumers.Ack(t.Context(), "c", wire.Ack{Claim: first.Claim, Through: 5})
 		})
 		time.Sleep(3 * shortLease)
 		hangs.open()
@@ -302,13 +303,13 @@ func TestWaitingMembersWriteNothing(t *testing.T) {
 		require.NoError(t, err)
 		for i := range consumers { // start them only now, because the first wait must not end before the last one has begun
 			waiting.Go(func() {
-				_, _ = nodes[i%3].consumers.Claim(ctx, fmt.Sprint("idle", i), oncelog.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
+				_, _ = nodes[i%3].consumers.Claim(ctx, fmt.Sprint("idle", i), wire.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
 			})
 		}
-		got := make(chan oncelog.Claimed, members)
+		got := make(chan wire.Claimed, members)
 		for i := range members {
 			waiting.Go(func() {
-				c, _ := nodes[i%3].consumers.Claim(ctx, "team", oncelog.ClaimRequest{Member: fmt.Sprint(i), Wait: oncelog.MaxClaimWait})
+				c, _ := nodes[i%3].consumers.Claim(ctx, "team", wire.ClaimRequest{Member: fmt.Sprint(i), Wait: oncelog.MaxClaimWait})
 				got <- c
 			})
 		}
@@ -341,9 +342,9 @@ func TestNoLaneIsLeftBehind(t *testing.T) {
 	require.NoError(t, err)
 	_, _, err = n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 8})
 	require.NoError(t, err)
-	slow, err := n.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "slow", Limit: 1})
+	slow, err := n.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "slow", Limit: 1})
 	require.NoError(t, err)
-	r := oncelog.ClaimRequest{Member: "quick"}
+	r := wire.ClaimRequest{Member: "quick"}
 	begun := map[int]bool{slow.Events[0].Lane: true}
 	for range 50 {
 		got, err := n.consumers.Claim(t.Context(), "c", r)
@@ -351,7 +352,7 @@ func TestNoLaneIsLeftBehind(t *testing.T) {
 		for _, e := range got.Events {
 			begun[e.Lane] = true
 		}
-		r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+		r.Ack = &wire.Ack{Claim: got.Claim, Through: got.Through}
 	}
 	require.Len(t, begun, 8)
 }
@@ -372,7 +373,7 @@ func BenchmarkConsume(b *testing.B) {
 	var claims, done atomic.Int64
 	for i := range 12 {
 		members.Go(func() {
-			r := oncelog.ClaimRequest{Member: fmt.Sprint(i), Wait: time.Second}
+			r := wire.ClaimRequest{Member: fmt.Sprint(i), Wait: time.Second}
 			for done.Load() < next.Load() {
 				got, err := nodes[i%3].consumers.Claim(b.Context(), "team", r)
 				if err != nil {
@@ -382,7 +383,7 @@ func BenchmarkConsume(b *testing.B) {
 				if r.Ack = nil; got.Claim > 0 {
 					claims.Add(1)
 					done.Add(int64(len(got.Events)))
-					r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+					r.Ack = &wire.Ack{Claim: got.Claim, Through: got.Through}
 				}
 			}
 		})
@@ -408,7 +409,7 @@ func TestAConsumerBeginsWithWhatIsKept(t *testing.T) {
 	_, _, err := n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
 	require.NoError(t, err)
 	claim := func() (ids []uint64, err error) {
-		got, err := n.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+		got, err := n.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 		for _, e := range got.Events {
 			ids = append(ids, e.ID)
 		}
@@ -441,8 +442,8 @@ func TestLanesWithoutEventsGoOn(t *testing.T) {
 		_, err = n.PublishBatch(t.Context(), keyed(i*200, i*200+200))
 		require.NoError(t, err)
 	}
-	claim := func() oncelog.Claimed {
-		got, err := n.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	claim := func() wire.Claimed {
+		got, err := n.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 		require.NoError(t, err)
 		return got
 	}
@@ -472,7 +473,7 @@ func TestAFailureAfterTheConsumerHasMoreTopics(t *testing.T) {
 	_, _, err := n.consumers.PutConsumer(t.Context(), "c", settings)
 	require.NoError(t, err)
 	claim := func() (number uint64, ids []uint64) {
-		got, err := n.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+		got, err := n.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 		require.NoError(t, err)
 		for _, e := range got.Events {
 			ids = append(ids, e.ID)
@@ -484,7 +485,7 @@ func TestAFailureAfterTheConsumerHasMoreTopics(t *testing.T) {
 	settings.Topics = []string{"a", "b"}
 	_, _, err = n.consumers.PutConsumer(t.Context(), "c", settings)
 	require.NoError(t, err)
-	_, err = n.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Events: []uint64{1}, Failed: []oncelog.Failure{{ID: 3}}})
+	_, err = n.consumers.Ack(t.Context(), "c", wire.Ack{Claim: number, Events: []uint64{1}, Failed: []wire.Failure{{ID: 3}}})
 	require.NoError(t, err)
 	_, ids = claim()
 	require.Equal(t, []uint64{2, 3}, ids)

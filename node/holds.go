@@ -122,7 +122,7 @@ func (s service) HasOpenHolds() bool { return s.group.Store.Holds().Open() > 0 }
 // Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
 // so retrying is always safe.
 func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) error {
-	if err := oncelog.CheckRelease(key, holder); err != nil {
+	if err := wire.CheckRelease(key, holder); err != nil {
 		return err
 	}
 	ctx, cancel := n.withTimeout(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/metrics"
@@ -303,8 +304,8 @@ func TestTheFirstClaimAfterARecovery(t *testing.T) {
 		require.NoError(t, err)
 		_, _, err = n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
 		require.NoError(t, err)
-		claim := func() oncelog.Claimed {
-			got, err := n.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+		claim := func() wire.Claimed {
+			got, err := n.consumers.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 			require.NoError(t, err)
 			require.Equal(t, n.group.FSM.Cluster().String(), got.Log)
 			return got

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/s3test"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/datadir"
@@ -64,10 +65,10 @@ func serveCustomers(t *testing.T, n *Node, name string) {
 
 	_, _, err = n.consumers.PutConsumer(ctx, "billing", oncelog.ConsumerSettings{})
 	require.NoError(t, err)
-	claimed, err := n.consumers.Claim(ctx, "billing", oncelog.ClaimRequest{Member: "worker", Limit: 2})
+	claimed, err := n.consumers.Claim(ctx, "billing", wire.ClaimRequest{Member: "worker", Limit: 2})
 	require.NoError(t, err)
 	require.Len(t, claimed.Events, 2)
-	_, err = n.consumers.Ack(ctx, "billing", oncelog.Ack{Claim: claimed.Claim, Through: claimed.Events[1].ID})
+	_, err = n.consumers.Ack(ctx, "billing", wire.Ack{Claim: claimed.Claim, Through: claimed.Events[1].ID})
 	require.NoError(t, err)
 }
 

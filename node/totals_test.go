@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // An invoice can be repeated until retention removes one of its own events.
@@ -34,7 +35,7 @@ func TestTotalsCanBeCheckedUntilTheirEventsAreRemoved(t *testing.T) {
 	a.Log, a.Before, a.Expect = invoice.Log, invoice.Through+1, &invoice.Count
 	again, err := n.Aggregate(t.Context(), a, oncelog.Linearizable)
 	require.NoError(t, err)
-	invoice.Removed, invoice.Warnings = 1, []oncelog.Warning{oncelog.RemovedWarning(1)}
+	invoice.Removed, invoice.Warnings = 1, []oncelog.Warning{wire.RemovedWarning(1)}
 	require.Equal(t, invoice, again)
 	later := oncelog.Aggregation{Query: oncelog.Query{Since: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}}
 	intact, err := n.Aggregate(t.Context(), later, oncelog.Linearizable)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // Each claim costs a commit in the cluster, so a worker with quick batches would mostly wait for
@@ -18,7 +19,7 @@ const (
 )
 
 // split returns the first batch of the claimed events, and keeps the rest for the next batches.
-func (w *worker) split(claimed oncelog.Claimed) []oncelog.Delivery {
+func (w *worker) split(claimed wire.Claimed) []oncelog.Delivery {
 	size := len(claimed.Events)
 	if w.batch > 0 {
 		size = min(size, w.batch)
@@ -46,7 +47,7 @@ func (w *worker) pace(took time.Duration) {
 
 // slowDown drops the later batches of the last claim, and limits the next claim to one batch.
 func (w *worker) slowDown() {
-	w.rest = oncelog.Claimed{}
+	w.rest = wire.Claimed{}
 	if w.batch > 0 {
 		w.limit = w.batch
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // failsOnce runs a worker that fails at event 1, and stops while it works on event 2, which it
@@ -87,20 +88,20 @@ func TestClaimFail(t *testing.T) {
 	pause := time.Minute
 	for name, c := range map[string]struct {
 		end  func(*client.Claim)
-		want oncelog.Ack
+		want wire.Ack
 		open []uint64
 	}{
-		"done": {(*client.Claim).Done, oncelog.Ack{
-			Claim: 1, Events: []uint64{1, 2, 7}, Failed: []oncelog.Failure{{ID: 3, Reason: "busy", Retry: &pause}, {ID: 6, Reason: "bad", GiveUp: true}},
+		"done": {(*client.Claim).Done, wire.Ack{
+			Claim: 1, Events: []uint64{1, 2, 7}, Failed: []wire.Failure{{ID: 3, Reason: "busy", Retry: &pause}, {ID: 6, Reason: "bad", GiveUp: true}},
 			Through: 2, Release: true,
 		}, []uint64{3, 4, 5}},
 		// Event 1 comes before event 3 in their lane and isn't done, so the failure of event 3
 		// isn't reported.
-		"released": {(*client.Claim).Release, oncelog.Ack{
-			Claim: 1, Failed: []oncelog.Failure{{ID: 6, Reason: "bad", GiveUp: true}}, Release: true,
+		"released": {(*client.Claim).Release, wire.Ack{
+			Claim: 1, Failed: []wire.Failure{{ID: 6, Reason: "bad", GiveUp: true}}, Release: true,
 		}, []uint64{1, 2, 3, 4, 5, 7}},
-		"neither": {func(*client.Claim) {}, oncelog.Ack{
-			Claim: 1, Failed: []oncelog.Failure{{ID: 6, Reason: "bad", GiveUp: true}}, Release: true,
+		"neither": {func(*client.Claim) {}, wire.Ack{
+			Claim: 1, Failed: []wire.Failure{{ID: 6, Reason: "bad", GiveUp: true}}, Release: true,
 		}, []uint64{1, 2, 3, 4, 5, 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +117,7 @@ func TestClaimFail(t *testing.T) {
 					c.end(claim)
 					break
 				}
-				require.Equal(t, []oncelog.Ack{c.want}, m.acks)
+				require.Equal(t, []wire.Ack{c.want}, m.acks)
 				require.Equal(t, c.open, m.open())
 			})
 		})
@@ -156,9 +157,9 @@ func TestRunPausesWhenAnEventWasNotTried(t *testing.T) {
 			// Event 2 has succeeded since, so this is reported again.
 			"1m9s the consumer mailer takes no events for 30s, and event 3 was not tried: the disk is not mounted",
 		}, warned.lines, "%q", handled.lines)
-		end := slices.IndexFunc(m.acks, func(a oncelog.Ack) bool { return len(a.Keep) == 0 })
+		end := slices.IndexFunc(m.acks, func(a wire.Ack) bool { return len(a.Keep) == 0 })
 		require.Equal(t, []int{1}, m.acks[end-1].Keep, "the other lanes don't wait for event 1")
-		require.Equal(t, oncelog.Ack{Claim: m.acks[end-1].Claim + 1, Events: []uint64{1}, Release: true}, m.acks[end])
+		require.Equal(t, wire.Ack{Claim: m.acks[end-1].Claim + 1, Events: []uint64{1}, Release: true}, m.acks[end])
 		for _, ack := range m.acks {
 			require.Empty(t, ack.Failed)
 		}
@@ -180,7 +181,7 @@ func TestClaimsPauseWhenAnEventWasNotTried(t *testing.T) {
 			require.Equal(t, time.Minute, time.Since(start))
 			break
 		}
-		require.Equal(t, oncelog.Ack{Claim: 1, Events: []uint64{3}, Release: true}, m.acks[0])
+		require.Equal(t, wire.Ack{Claim: 1, Events: []uint64{3}, Release: true}, m.acks[0])
 	})
 }
 

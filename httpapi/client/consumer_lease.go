@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // renew renews the lease until the claim ends. Each renewal reports which events are done, so that
@@ -50,7 +51,7 @@ func signal(c chan<- struct{}) {
 }
 
 // report sends the claim's progress, or the request to give lanes back if there is one.
-func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
+func (c *Claim) report(ctx context.Context) (wire.Acked, error) {
 	a := c.progress()
 	acked, err := c.consumer.client.ack(ctx, c.consumer.Name, a, nil)
 	if err != nil {
@@ -65,12 +66,12 @@ func (c *Claim) report(ctx context.Context) (oncelog.Acked, error) {
 }
 
 // confirm records that the cluster has accepted a report.
-func (c *Claim) confirm(a *oncelog.Ack, acked oncelog.Acked) {
+func (c *Claim) confirm(a *wire.Ack, acked wire.Acked) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A request to give lanes back can repeat the failures of the renewal before it.
-	c.unreported = slices.DeleteFunc(c.unreported, func(f oncelog.Failure) bool {
-		return slices.ContainsFunc(a.Failed, func(reported oncelog.Failure) bool { return reported.ID == f.ID })
+	c.unreported = slices.DeleteFunc(c.unreported, func(f wire.Failure) bool {
+		return slices.ContainsFunc(a.Failed, func(reported wire.Failure) bool { return reported.ID == f.ID })
 	})
 	if len(a.Keep) == 0 {
 		return
@@ -87,7 +88,7 @@ func (c *Claim) confirm(a *oncelog.Ack, acked oncelog.Acked) {
 }
 
 // progress returns the ack for a renewal.
-func (c *Claim) progress() *oncelog.Ack {
+func (c *Claim) progress() *wire.Ack {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.shrinking != nil {
@@ -95,16 +96,16 @@ func (c *Claim) progress() *oncelog.Ack {
 	}
 	// A complete list would end the claim, which only the last ack may do.
 	if len(c.openEvents()) == 0 {
-		return &oncelog.Ack{Claim: c.Number}
+		return &wire.Ack{Claim: c.Number}
 	}
 	return c.partialAck()
 }
 
 // partialAck returns an ack with the events that are done or have failed so far. It frees the lanes
 // that have nothing left to do. The caller must hold mu.
-func (c *Claim) partialAck() *oncelog.Ack {
+func (c *Claim) partialAck() *wire.Ack {
 	done := slices.Concat(c.earlier, slices.Sorted(maps.Keys(c.done)))
-	a := &oncelog.Ack{Claim: c.Number, Events: done, Failed: slices.Clone(c.unreported)}
+	a := &wire.Ack{Claim: c.Number, Events: done, Failed: slices.Clone(c.unreported)}
 	if rest := c.unfinishedEvents(); len(rest) > 0 {
 		a.Through = before(rest[0].ID)
 	}
@@ -153,7 +154,7 @@ func (c *Claim) failLane(e *Delivery, err error) {
 
 // isFailureRecorded reports whether the cluster has accepted the report that an event has failed. The caller must hold mu.
 func (c *Claim) isFailureRecorded(e *Delivery) bool {
-	return c.failedLanes[e.Lane] && !slices.ContainsFunc(c.unreported, func(f oncelog.Failure) bool { return f.ID == e.ID })
+	return c.failedLanes[e.Lane] && !slices.ContainsFunc(c.unreported, func(f wire.Failure) bool { return f.ID == e.ID })
 }
 
 // shrink starts to give back all lanes except these, and reports whether there are any to give back.

@@ -80,7 +80,7 @@ func (w *worker) warnOf(blocked string) {
 }
 
 // warnOfTopics reports each change of the consumer's topics, source or conditions once. selection is
-// the Selection of the latest [oncelog.Claimed], which changes with them.
+// the Selection of the latest [wire.Claimed], which changes with them.
 func (w *worker) warnOfTopics(ctx context.Context, selection string) {
 	const patience = 5 * time.Second // short, because claimed events wait for this
 	if selection == "" || selection == w.known.Selection {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // runFor runs a worker for a minute. Each event takes its length, or no time. runFor returns when each event has
@@ -95,7 +96,7 @@ func TestRunGivesLanesBackWhileAFailureIsBeingReported(t *testing.T) {
 			return nil
 		}, client.Concurrency(1), client.BatchSize(100), client.OnFailure(func(client.Delivery, error) {})))
 		require.Empty(t, m.open())
-		require.True(t, slices.ContainsFunc(m.acks, func(a oncelog.Ack) bool { return len(a.Keep) > 0 && len(a.Failed) > 0 }))
+		require.True(t, slices.ContainsFunc(m.acks, func(a wire.Ack) bool { return len(a.Keep) > 0 && len(a.Failed) > 0 }))
 	})
 }
 

@@ -52,7 +52,7 @@ type memoryConsumer struct {
 	// topics are the topics of the consumer. If they are set, they are its selection too.
 	topics oncelog.TopicPatterns
 	// acks has all acks that were applied. joined is how many of them came with a claim.
-	acks     []oncelog.Ack
+	acks     []wire.Ack
 	joined   int
 	requests []string
 	added    chan struct{}
@@ -158,12 +158,12 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if number := m.replacementOf(&ack); number > 0 {
-			return wire.AppendAcked(nil, &oncelog.Acked{Claim: number, Left: 1, Lease: oncelog.DefaultLease})
+			return wire.AppendAcked(nil, &wire.Acked{Claim: number, Left: 1, Lease: oncelog.DefaultLease})
 		}
 		if err := m.settle(&ack); err != nil {
 			return nil, err
 		}
-		acked := oncelog.Acked{Claim: m.keep(&ack), Lease: oncelog.DefaultLease}
+		acked := wire.Acked{Claim: m.keep(&ack), Lease: oncelog.DefaultLease}
 		acked.Left = max(m.left(acked.Claim), 1)
 		if m.losesFailedEvents && len(ack.Failed) > 0 {
 			acked.Left = 0
@@ -188,7 +188,7 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 func (m *memoryConsumer) selection() string { return strings.Join(m.topics, ",") }
 
 // take applies the ack of a request, and waits for events.
-func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c oncelog.Claimed, err error) {
+func (m *memoryConsumer) take(ctx context.Context, r *wire.ClaimRequest) (c wire.Claimed, err error) {
 	for patience := time.After(r.Wait); ; {
 		m.mu.Lock()
 		c.Selection = m.selection()
@@ -199,7 +199,7 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 		}
 		ends := func(claim uint64) bool {
 			member := m.claims[claim].Member
-			return member == r.Member || oncelog.WorkerOf(member) != oncelog.WorkerOf(r.Member)
+			return member == r.Member || wire.WorkerOf(member) != wire.WorkerOf(r.Member)
 		}
 		maps.DeleteFunc(m.holders, func(_ int, claim uint64) bool { return ends(claim) })
 		for _, e := range m.events {
@@ -235,7 +235,7 @@ func (m *memoryConsumer) take(ctx context.Context, r *oncelog.ClaimRequest) (c o
 }
 
 // settle applies an ack. The caller must hold mu.
-func (m *memoryConsumer) settle(a *oncelog.Ack) error {
+func (m *memoryConsumer) settle(a *wire.Ack) error {
 	claim, exists := m.claims[a.Claim]
 	if !exists {
 		return oncelog.ErrClaimLost
@@ -243,7 +243,7 @@ func (m *memoryConsumer) settle(a *oncelog.Ack) error {
 	m.acks = append(m.acks, *a)
 	failed := make(map[int]bool)
 	for _, e := range m.events {
-		failure := slices.IndexFunc(a.Failed, func(f oncelog.Failure) bool { return f.ID == e.ID })
+		failure := slices.IndexFunc(a.Failed, func(f wire.Failure) bool { return f.ID == e.ID })
 		failed[e.Lane] = failed[e.Lane] || failure >= 0
 		isBefore := func(id uint64) bool { return e.ID <= id && m.events[id-1].Lane == e.Lane }
 		if m.holders[e.Lane] != a.Claim {
@@ -266,7 +266,7 @@ func (m *memoryConsumer) settle(a *oncelog.Ack) error {
 
 // replacementOf returns the new number of a claim whose request to give lanes back is repeated, or 0. The caller must
 // hold mu.
-func (m *memoryConsumer) replacementOf(a *oncelog.Ack) uint64 {
+func (m *memoryConsumer) replacementOf(a *wire.Ack) uint64 {
 	for number, claim := range m.claims {
 		if len(a.Keep) > 0 && claim.Member == a.Member && number > a.Claim {
 			return number
@@ -277,7 +277,7 @@ func (m *memoryConsumer) replacementOf(a *oncelog.Ack) uint64 {
 
 // keep gives back the lanes that an ack doesn't keep, and returns the claim's number. The caller must
 // hold mu.
-func (m *memoryConsumer) keep(a *oncelog.Ack) uint64 {
+func (m *memoryConsumer) keep(a *wire.Ack) uint64 {
 	if len(a.Keep) == 0 {
 		return a.Claim
 	}
@@ -357,7 +357,7 @@ func TestRunHandlesLanesAtTheSameTime(t *testing.T) {
 		slices.Sort(did.lines) // those that happen at the same time
 		require.Equal(t, []string{"0s begins 1", "0s begins 3", "10.01ms begins 2", "10.03ms begins 4", "20.03ms begins 5", "30.08ms begins 6"}, did.lines)
 		require.Empty(t, m.open())
-		require.Equal(t, []oncelog.Ack{{Claim: 1, Through: 5}, {Claim: 2, Through: 6}}, m.acks)
+		require.Equal(t, []wire.Ack{{Claim: 1, Through: 5}, {Claim: 2, Through: 6}}, m.acks)
 		require.Equal(t, []string{"mailer", "claim", "claim", "ack"}, m.requests)
 	})
 }
@@ -416,7 +416,7 @@ func TestRunRenewsTheLease(t *testing.T) {
 			}
 			return nil
 		}, client.Concurrency(1), client.BatchSize(3)))
-		require.Equal(t, []oncelog.Ack{
+		require.Equal(t, []wire.Ack{
 			{Claim: 1, Through: 1, Events: []uint64{1}, Keep: []int{1}, Member: m.claims[2].Member},
 			{Claim: 2, Through: 1, Events: []uint64{1}},
 			{Claim: 2, Through: 1, Events: []uint64{1}},
@@ -536,9 +536,9 @@ func TestRunReportsFailures(t *testing.T) {
 		require.Zero(t, m.acks[0].Through, "that would include what is behind a failed event")
 		require.Equal(t, []uint64{4}, m.acks[0].Events)
 		failed := m.acks[0].Failed
-		slices.SortFunc(failed, func(a, b oncelog.Failure) int { return int(a.ID) - int(b.ID) })
+		slices.SortFunc(failed, func(a, b wire.Failure) int { return int(a.ID) - int(b.ID) })
 		pause := 2 * time.Second
-		require.Equal(t, []oncelog.Failure{
+		require.Equal(t, []wire.Failure{
 			{ID: 1, Reason: strings.Repeat("€", 85)},
 			{ID: 2, Reason: "no such address: it never will", GiveUp: true},
 			{ID: 3, Reason: "busy", Retry: &pause},
@@ -568,7 +568,7 @@ func TestRunGivesBackWhatHasNotBegun(t *testing.T) {
 			return context.Cause(ctx)
 		}, client.Concurrency(2)))
 		require.Equal(t, []int{1}, m.acks[0].Keep, "the other lanes don't wait for event 1")
-		require.Equal(t, oncelog.Ack{Claim: 2, Through: 2, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
+		require.Equal(t, wire.Ack{Claim: 2, Through: 2, Events: []uint64{1}, Release: true}, m.acks[len(m.acks)-1])
 		require.Equal(t, []uint64{2, 3, 4}, m.open())
 	})
 }
@@ -589,7 +589,7 @@ func TestRunLeavesNoClaimBehind(t *testing.T) {
 		start := time.Now()
 		require.NoError(t, m.consumer(t).Run(ctx, func(context.Context, client.Delivery) error { panic("it was stopped") }))
 		require.Equal(t, 5*time.Second, time.Since(start))
-		require.Equal(t, []oncelog.Ack{{Claim: 2, Release: true}}, m.acks)
+		require.Equal(t, []wire.Ack{{Claim: 2, Release: true}}, m.acks)
 	})
 }
 
@@ -615,7 +615,7 @@ func TestRunRepeatsALostRequest(t *testing.T) {
 			return nil
 		}))
 		require.Len(t, lost, 1)
-		require.Equal(t, []oncelog.Ack{{Claim: 1, Through: 2}, {Claim: 1, Through: 2}}, m.acks)
+		require.Equal(t, []wire.Ack{{Claim: 1, Through: 2}, {Claim: 1, Through: 2}}, m.acks)
 	})
 }
 

@@ -112,7 +112,7 @@ func (c *Client) sendHolds(ctx context.Context, attempt exchangeFunc, calls []*c
 // so retrying is always safe. Don't release a hold whose settlement has an unknown outcome, because another
 // holder could then repeat the work.
 func (c *Client) Release(ctx context.Context, key oncelog.Key, holder string) error {
-	if err := oncelog.CheckRelease(key, holder); err != nil {
+	if err := wire.CheckRelease(key, holder); err != nil {
 		return err
 	}
 	c.holds.remove(key)

@@ -243,7 +243,7 @@ func (doc *consumerDocument) consumer() oncelog.Consumer {
 
 // AppendClaimRequest appends the body of the request for events. The time to wait is rounded up to
 // whole seconds.
-func AppendClaimRequest(dst []byte, r *oncelog.ClaimRequest) ([]byte, error) {
+func AppendClaimRequest(dst []byte, r *ClaimRequest) ([]byte, error) {
 	wait := (r.Wait + time.Second - 1).Truncate(time.Second)
 	doc := claimRequestDocument{Member: r.Member, Limit: r.Limit, Wait: wait, Dead: r.Dead, After: r.After}
 	if r.Ack != nil {
@@ -253,11 +253,11 @@ func AppendClaimRequest(dst []byte, r *oncelog.ClaimRequest) ([]byte, error) {
 }
 
 // AppendAck appends the body of the request that reports the progress of a claim.
-func AppendAck(dst []byte, a *oncelog.Ack) ([]byte, error) {
+func AppendAck(dst []byte, a *Ack) ([]byte, error) {
 	return appendDocument(dst, newAckDocument(a))
 }
 
-func newAckDocument(a *oncelog.Ack) *ackDocument {
+func newAckDocument(a *Ack) *ackDocument {
 	doc := &ackDocument{Claim: a.Claim, Through: a.Through, Events: a.Events, Release: a.Release, Member: a.Member}
 	for _, lane := range a.Keep {
 		doc.Keep = append(doc.Keep, laneNumber(lane))
@@ -269,12 +269,12 @@ func newAckDocument(a *oncelog.Ack) *ackDocument {
 }
 
 // AppendAcked appends the response to an ack.
-func AppendAcked(dst []byte, a *oncelog.Acked) ([]byte, error) {
+func AppendAcked(dst []byte, a *Acked) ([]byte, error) {
 	return appendDocument(dst, a)
 }
 
 // DecodeAcked decodes the text written by AppendAcked.
-func DecodeAcked(text []byte) (oncelog.Acked, error) { return decode[oncelog.Acked](text) }
+func DecodeAcked(text []byte) (Acked, error) { return decode[Acked](text) }
 
 // AppendSeek appends the body of the request to move a consumer.
 func AppendSeek(dst []byte, after uint64) ([]byte, error) {
@@ -282,7 +282,7 @@ func AppendSeek(dst []byte, after uint64) ([]byte, error) {
 }
 
 // AppendClaimed appends the events that a worker gets.
-func AppendClaimed(dst []byte, c *oncelog.Claimed) []byte {
+func AppendClaimed(dst []byte, c *Claimed) []byte {
 	dst = append(dst, `{"claim":`...)
 	dst = strconv.AppendUint(dst, c.Claim, 10)
 	if c.Claim > 0 {
@@ -350,7 +350,7 @@ func AppendDeadLetter(dst []byte, l *oncelog.DeadLetter) []byte {
 }
 
 // Claimed decodes the text written by AppendClaimed.
-func (d *Decoder) Claimed(text []byte) (c oncelog.Claimed, err error) {
+func (d *Decoder) Claimed(text []byte) (c Claimed, err error) {
 	s := &d.scan
 	err = d.read(text, func() error {
 		return d.object(func(name []byte) (err error) {
@@ -465,10 +465,10 @@ func (d *Decoder) Seek(text []byte) (after uint64, err error) {
 }
 
 // ClaimRequest decodes the body of the request for events, as strictly as events.
-func (d *Decoder) ClaimRequest(text []byte) (r oncelog.ClaimRequest, err error) {
+func (d *Decoder) ClaimRequest(text []byte) (r ClaimRequest, err error) {
 	var doc claimRequestDocument
 	err = d.request("claim", text, &doc, func() error {
-		r = oncelog.ClaimRequest{Member: doc.Member, Limit: doc.Limit, Wait: doc.Wait, Dead: doc.Dead, After: doc.After}
+		r = ClaimRequest{Member: doc.Member, Limit: doc.Limit, Wait: doc.Wait, Dead: doc.Dead, After: doc.After}
 		if doc.Ack != nil {
 			r.Ack = doc.Ack.ack()
 		}
@@ -478,7 +478,7 @@ func (d *Decoder) ClaimRequest(text []byte) (r oncelog.ClaimRequest, err error) 
 }
 
 // Ack decodes the body of the request that reports the progress of a claim, as strictly as events.
-func (d *Decoder) Ack(text []byte) (a oncelog.Ack, err error) {
+func (d *Decoder) Ack(text []byte) (a Ack, err error) {
 	var doc ackDocument
 	err = d.request("acknowledgment", text, &doc, func() error {
 		a = *doc.ack()
@@ -487,13 +487,13 @@ func (d *Decoder) Ack(text []byte) (a oncelog.Ack, err error) {
 	return a, err
 }
 
-func (doc *ackDocument) ack() *oncelog.Ack {
-	a := &oncelog.Ack{Claim: doc.Claim, Through: doc.Through, Events: doc.Events, Release: doc.Release, Member: doc.Member}
+func (doc *ackDocument) ack() *Ack {
+	a := &Ack{Claim: doc.Claim, Through: doc.Through, Events: doc.Events, Release: doc.Release, Member: doc.Member}
 	for _, lane := range doc.Keep {
 		a.Keep = append(a.Keep, int(lane))
 	}
 	for _, f := range doc.Failed {
-		a.Failed = append(a.Failed, oncelog.Failure(f.failureFields))
+		a.Failed = append(a.Failed, Failure(f.failureFields))
 	}
 	return a
 }

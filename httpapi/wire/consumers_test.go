@@ -74,13 +74,13 @@ func TestConsumerRequests(t *testing.T) {
 		require.Equal(t, after, got)
 	}
 	atOnce, later := time.Duration(0), time.Minute
-	for want, a := range map[string]oncelog.Ack{
+	for want, a := range map[string]wire.Ack{
 		`{"claim":912}`:                 {Claim: 912},
 		`{"claim":912,"through":54200}`: {Claim: 912, Through: 54200},
 		`{"claim":912,"release":true}`:  {Claim: 912, Release: true},
 		`{"claim":912,"events":[54107,54113],"failed":[{"id":54120,"reason":"timeout","retry_seconds":60},{"id":54121,"retry_seconds":0},{"id":54122,"give_up":true}]}`: {
 			Claim: 912, Events: []uint64{54107, 54113},
-			Failed: []oncelog.Failure{{ID: 54120, Reason: "timeout", Retry: &later}, {ID: 54121, Retry: &atOnce}, {ID: 54122, GiveUp: true}},
+			Failed: []wire.Failure{{ID: 54120, Reason: "timeout", Retry: &later}, {ID: 54121, Retry: &atOnce}, {ID: 54122, GiveUp: true}},
 		},
 	} {
 		text, err := wire.AppendAck(nil, &a)
@@ -90,7 +90,7 @@ func TestConsumerRequests(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, a, got)
 
-		r := oncelog.ClaimRequest{Member: "host-1.7c1f", Limit: 100, Wait: 20 * time.Second, Ack: &a}
+		r := wire.ClaimRequest{Member: "host-1.7c1f", Limit: 100, Wait: 20 * time.Second, Ack: &a}
 		text, err = wire.AppendClaimRequest(nil, &r)
 		require.NoError(t, err)
 		require.Equal(t, `{"member":"host-1.7c1f","limit":100,"wait":20,"ack":`+want+`}`, string(text))
@@ -98,7 +98,7 @@ func TestConsumerRequests(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, r, claim)
 	}
-	text, err := wire.AppendClaimRequest(nil, &oncelog.ClaimRequest{Member: "m", Wait: time.Millisecond})
+	text, err := wire.AppendClaimRequest(nil, &wire.ClaimRequest{Member: "m", Wait: time.Millisecond})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"member":"m","wait":1}`, string(text))
 }
@@ -155,7 +155,7 @@ func TestInvalidConsumerRequests(t *testing.T) {
 func TestClaimedText(t *testing.T) {
 	t.Parallel()
 	r := record(54106)
-	claimed := oncelog.Claimed{
+	claimed := wire.Claimed{
 		Claim: 912, Lease: 30 * time.Second, Through: 54200, Log: "c81d", Last: 41200,
 		Events: []oncelog.Delivery{{Record: r, Lane: 3, Attempt: 1, Claim: 912, Log: "c81d", Last: 41200}},
 	}
@@ -167,7 +167,7 @@ func TestClaimedText(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, claimed, got)
 
-	for want, nothing := range map[string]oncelog.Claimed{
+	for want, nothing := range map[string]wire.Claimed{
 		`{"claim":0,"events":[]}`:                          {},
 		`{"claim":0,"blocked":"dead letters","events":[]}`: {Blocked: "dead letters"},
 	} {
@@ -182,7 +182,7 @@ func TestClaimedText(t *testing.T) {
 		require.Error(t, err, text)
 	}
 
-	acked := oncelog.Acked{Claim: 912, Left: 12, Lease: 30 * time.Second}
+	acked := wire.Acked{Claim: 912, Left: 12, Lease: 30 * time.Second}
 	text, err = wire.AppendAcked(nil, &acked)
 	require.NoError(t, err)
 	require.Equal(t, `{"claim":912,"left":12,"lease_seconds":30}`, string(text))
@@ -227,7 +227,7 @@ func TestProblemsOfConsumers(t *testing.T) {
 }
 
 func BenchmarkAppendClaimed100(b *testing.B) {
-	c := oncelog.Claimed{Claim: 1, Lease: time.Second, Events: make([]oncelog.Delivery, 100)}
+	c := wire.Claimed{Claim: 1, Lease: time.Second, Events: make([]oncelog.Delivery, 100)}
 	for i := range c.Events {
 		c.Events[i].Record = record(i)
 	}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -49,6 +50,13 @@ func (l *errorList) addAt(pointer, detail string) {
 		return
 	}
 	l.fields = append(l.fields, oncelog.FieldError{Pointer: pointer, Detail: detail})
+}
+
+// check adds an error of the value at a pointer, unless that value is good.
+func (l *errorList) check(good bool, pointer, format string, args ...any) {
+	if !good {
+		l.addAt(pointer, fmt.Sprintf(format, args...))
+	}
 }
 
 // pointerEscaper escapes a name in a JSON pointer (RFC 6901, section 3).

@@ -33,7 +33,7 @@ var typeForms = []form{
 	like(func(c *oncelog.ConsumerClaim) any { return (*claimDocument)(c) }),
 	like(func(e *oncelog.FailingEvent) any { return (*failingEvent)(e) }),
 	like(func(l *oncelog.DeadLetter) any { return (*deadLetterDocument)(l) }),
-	like(func(a *oncelog.Acked) any { return (*ackedDocument)(a) }),
+	like(func(a *Acked) any { return (*ackedDocument)(a) }),
 	like(func(r *oncelog.RetentionRule) any { return (*ruleDocument)(r) }),
 	like(func(s *oncelog.Schema) any { return (*schemaDocument)(s) }),
 	like(func(f *oncelog.FieldError) any { return (*faultDocument)(f) }),

@@ -245,3 +245,14 @@ func (d *Decoder) holdResult(r *HoldResult) error {
 	*r = HoldResult{Err: p}
 	return nil
 }
+
+// CheckRelease returns an [*oncelog.ValidationError] unless a hold can have this key and holder.
+func CheckRelease(key oncelog.Key, holder string) error {
+	faults := errorList{what: "release"}
+	for _, err := range []error{key.Validate(), oncelog.CheckHolder(holder)} {
+		if err != nil {
+			faults.fields = append(faults.fields, FieldErrors(err)...)
+		}
+	}
+	return faults.err()
+}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 // WarningsHeader has the warnings about a request's query, as a JSON array in ASCII. A response without
@@ -54,4 +55,10 @@ func WarningsOf(h http.Header) (warnings []oncelog.Warning) {
 		warnings, _ = decode[[]oncelog.Warning]([]byte(text)) // a garbled warning isn't worth failing a read
 	}
 	return warnings
+}
+
+// RemovedWarning returns the warning for totals that may lack some of count removed events.
+func RemovedWarning(count uint64) oncelog.Warning {
+	detail := "retention has removed " + english.Count(count, "event") + " of these topics; totals may lack them"
+	return oncelog.Warning{Code: oncelog.WarnRemoved, Detail: detail}
 }

@@ -1,7 +1,5 @@
 // Package lostreply withholds the response to a request whose events a test node has stored. It serves both
 // "oncelog serve --temporary" and package clustertest.
-//
-// This package is part of the implementation. Tests should use package clustertest, or POST /test/lose-next-reply.
 package lostreply
 
 import (

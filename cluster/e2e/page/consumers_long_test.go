@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/browsertest"
 )
 
@@ -84,7 +85,7 @@ func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
 	}
 	require.Zero(t, state().Dead)
 
-	for _, member := range []string{"host", oncelog.MemberOf("host", 2)} {
+	for _, member := range []string{"host", wire.MemberOf("host", 2)} {
 		body := strings.NewReader(`{"limit":1,"member":"` + member + `"}`)
 		claim, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL()+"/consumers/archive/claim", body)
 		require.NoError(t, err)

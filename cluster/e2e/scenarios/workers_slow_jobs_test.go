@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/simulated"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // withJobs runs a test with a queue of jobs on virtual time.
@@ -195,7 +196,7 @@ func TestAStopWaitsForAllClaims(t *testing.T) {
 		claims := q.state().Claims
 		require.Len(t, claims, 3, "they share the worker's concurrency")
 		for _, claim := range claims {
-			require.Equal(t, claims[0].Member, oncelog.WorkerOf(claim.Member))
+			require.Equal(t, claims[0].Member, wire.WorkerOf(claim.Member))
 		}
 		require.NoError(t, stop())
 		require.Empty(t, q.state().Claims)

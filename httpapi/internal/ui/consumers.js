@@ -130,7 +130,7 @@ function failures({ name, failing, failures: shown = [] }) {
     failing > shown.length && h('p', { class: 'none' }, `These are the first ${whole(shown.length)} of ${whole(failing)}.`));
 }
 
-// A worker has further claims under names that oncelog.MemberOf derives from its own.
+// A worker has further claims under names that wire.MemberOf derives from its own.
 const workerOf = (claim) => claim.member.replace(/\/oncelog-claim-\d+$/, '');
 
 function workers({ claims = [], asked_at: asked }) {

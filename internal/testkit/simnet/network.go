@@ -3,9 +3,6 @@
 //
 // It has what nodes rely on in TCP and UDP: bytes arrive in order, a reader that falls behind holds up the writer, and
 // a process that has died refuses and resets connections. It has no host names, no MTU and no retransmissions.
-//
-// This package is part of the implementation. Only tests import it. Programs should use package
-// cluster/clustertest instead.
 package simnet
 
 import (

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	machine "github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -108,7 +109,7 @@ func (r *Runner) Run(
 	case err != nil:
 		return err
 	case lacks:
-		totals.Warnings = append(totals.Warnings, oncelog.RemovedWarning(totals.Removed))
+		totals.Warnings = append(totals.Warnings, wire.RemovedWarning(totals.Removed))
 	}
 	j.pacer.pause() // use may wait for a client
 	return use(totals, limitingGarbage(r.memory, result.Rows()))

@@ -12,15 +12,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // Ack records a worker's progress with its claim.
-func (k *Keeper) Ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
+func (k *Keeper) Ack(ctx context.Context, name string, a wire.Ack) (wire.Acked, error) {
 	if err := a.Validate(); err != nil {
-		return oncelog.Acked{}, err
+		return wire.Acked{}, err
 	}
 	if len(a.Keep) > 0 {
 		return k.keep(ctx, name, a)
@@ -29,7 +30,7 @@ func (k *Keeper) Ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 }
 
 // ack does the work of [Keeper.Ack], but ignores a.Keep.
-func (k *Keeper) ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
+func (k *Keeper) ack(ctx context.Context, name string, a wire.Ack) (wire.Acked, error) {
 	for {
 		stop := k.renewDuring(ctx, name, &a)
 		var p progress
@@ -39,9 +40,9 @@ func (k *Keeper) ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 		}
 		stop()
 		if err != nil {
-			return oncelog.Acked{}, err
+			return wire.Acked{}, err
 		}
-		done := oncelog.Acked{Claim: a.Claim, Lease: c.Settings.Lease}
+		done := wire.Acked{Claim: a.Claim, Lease: c.Settings.Lease}
 		if p.ack == nil {
 			return done, nil // the same ack was already recorded
 		}
@@ -50,7 +51,7 @@ func (k *Keeper) ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 			// The steps start from positions that the lanes have left. They would be rejected again
 			// until this node has applied the change.
 			if err := k.awaitChange(ctx, name, c, 0); err != nil {
-				return oncelog.Acked{}, err
+				return wire.Acked{}, err
 			}
 			continue
 		}
@@ -65,7 +66,7 @@ func (k *Keeper) ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 
 // findFor is like [Keeper.find], and returns a state that is recent enough to judge an ack. The ack
 // may be nil.
-func (k *Keeper) findFor(ctx context.Context, name string, a *oncelog.Ack) (consumer.State, *consumer.Consumer, error) {
+func (k *Keeper) findFor(ctx context.Context, name string, a *wire.Ack) (consumer.State, *consumer.Consumer, error) {
 	// If this node were behind, a claim that another node has just created would look lost. And a
 	// failed event would not look like the first of its lane, if another node has recorded the ack
 	// for the events before it.
@@ -84,7 +85,7 @@ type progress struct {
 }
 
 // progress translates a worker's ack. pointer is the JSON pointer to the ack in the request.
-func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *oncelog.Ack, pointer string) (progress, error) {
+func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *wire.Ack, pointer string) (progress, error) {
 	claim := c.Claim(a.Claim)
 	if claim == nil {
 		// A worker that missed the response retries its ack, and must not hear that it lost the
@@ -110,14 +111,14 @@ func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *oncelog.
 }
 
 // newAck returns the state machine's form of an ack, without any steps.
-func newAck(c *consumer.Consumer, a *oncelog.Ack) *consumer.Ack {
+func newAck(c *consumer.Consumer, a *wire.Ack) *consumer.Ack {
 	return &consumer.Ack{Name: c.Name, Claim: a.Claim, Sum: sumOf(a), Release: a.Release}
 }
 
 // progressOfLanes does the work of [Keeper.progress] for a claim of lanes. The claim doesn't list
 // its events, so progressOfLanes reads them from the log again.
 func (k *Keeper) progressOfLanes(
-	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack, pointer string,
+	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack, pointer string,
 ) (progress, error) {
 	lanes, gone, err := k.claimed(ctx, c, claim, a)
 	if err != nil {
@@ -173,7 +174,7 @@ func (k *Keeper) progressOfLanes(
 // hasLostOpenEvents reports whether retention has removed events after a.Through, which the worker hasn't
 // finished. Their lanes would look as if they had nothing left to do. Those lanes must stay before the gap
 // instead, so that the consumer gets a 410 if the worker gives the events back or dies.
-func (k *Keeper) hasLostOpenEvents(ctx context.Context, c *consumer.Consumer, a *oncelog.Ack) bool {
+func (k *Keeper) hasLostOpenEvents(ctx context.Context, c *consumer.Consumer, a *wire.Ack) bool {
 	// Unless Through ends right before an unfinished event, the ack may list all events, and the removed ones are done.
 	if a.Through == 0 || slices.Contains(a.Events, a.Through+1) || k.Store.RemovedEvents() == 0 {
 		return false
@@ -182,7 +183,7 @@ func (k *Keeper) hasLostOpenEvents(ctx context.Context, c *consumer.Consumer, a 
 }
 
 // checkIDs returns the errors for events that aren't in the claim.
-func checkIDs(a *oncelog.Ack, through uint64, pointer string) (faults []oncelog.FieldError) {
+func checkIDs(a *wire.Ack, through uint64, pointer string) (faults []oncelog.FieldError) {
 	detail := fmt.Sprintf("must be an event of the claim, whose last one is %d", through)
 	outside := func(pointer string) { faults = append(faults, oncelog.FieldError{Pointer: pointer, Detail: detail}) }
 	for i, id := range a.Events {
@@ -202,7 +203,7 @@ func checkIDs(a *oncelog.Ack, through uint64, pointer string) (faults []oncelog.
 // ack that the consumer no longer selects, because they were removed or erased, or because the
 // consumer's topics have changed.
 func (k *Keeper) claimed(
-	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack,
+	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack,
 ) (lanes [][]uint64, gone map[uint64]bool, err error) {
 	after := claim.Through
 	for _, lane := range c.Lanes {
@@ -232,7 +233,7 @@ func (k *Keeper) claimed(
 // sureUntil returns the last position up to which the ack shows which events are done. The worker
 // hasn't started the events after a failed event in the same lane. If the failed event is gone, its
 // lane is unknown, so the positions after it are uncertain.
-func sureUntil(a *oncelog.Ack, gone map[uint64]bool, erased store.ErasedSet, through uint64) uint64 {
+func sureUntil(a *wire.Ack, gone map[uint64]bool, erased store.ErasedSet, through uint64) uint64 {
 	for _, f := range a.Failed {
 		// Nobody needs an erased event, and after a.Through, the ack lists each event that is done. An event
 		// that retention has removed is different: its lane must stay before it, to get a 410.
@@ -248,10 +249,10 @@ func sureUntil(a *oncelog.Ack, gone map[uint64]bool, erased store.ErasedSet, thr
 // position sure, only the events that the ack lists explicitly are done. open is the number of
 // events that remain unsettled. fault is the index in a.Failed of an event that isn't the lane's
 // first unsettled one, or -1.
-func stepOf(a *oncelog.Ack, ids []uint64, sure uint64) (s consumer.Step, open, fault int) {
+func stepOf(a *wire.Ack, ids []uint64, sure uint64) (s consumer.Step, open, fault int) {
 	done, failed, fault := 0, -1, -1
 	for i, id := range ids {
-		if at := slices.IndexFunc(a.Failed, func(f oncelog.Failure) bool { return f.ID == id }); at >= 0 {
+		if at := slices.IndexFunc(a.Failed, func(f wire.Failure) bool { return f.ID == id }); at >= 0 {
 			if i > done { // an earlier event of the lane is neither done nor failed
 				fault = at
 			} else {
@@ -282,7 +283,7 @@ func stepOf(a *oncelog.Ack, ids []uint64, sure uint64) (s consumer.Step, open, f
 }
 
 // failedStep returns the step for a failed event.
-func failedStep(f *oncelog.Failure) consumer.Step {
+func failedStep(f *wire.Failure) consumer.Step {
 	s := consumer.Step{Failed: f.ID, Reason: f.Reason, GiveUp: f.GiveUp}
 	if f.Retry != nil {
 		s.HasPause = true
@@ -292,7 +293,7 @@ func failedStep(f *oncelog.Failure) consumer.Step {
 }
 
 // sumOf returns a hash of an ack's content, which identifies a repeated ack.
-func sumOf(a *oncelog.Ack) uint64 {
+func sumOf(a *wire.Ack) uint64 {
 	data := binary.BigEndian.AppendUint64(nil, a.Through)
 	data = binary.BigEndian.AppendUint64(data, uint64(len(a.Events)))
 	for _, id := range a.Events {

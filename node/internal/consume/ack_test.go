@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -16,17 +17,17 @@ import (
 // consumer no longer selects the failed event when the ack arrives.
 func TestNothingBehindAFailedEventIsSettled(t *testing.T) {
 	t.Parallel()
-	failed := []oncelog.Failure{{ID: 2}}
+	failed := []wire.Failure{{ID: 2}}
 	for name, test := range map[string]struct {
-		ack oncelog.Ack
+		ack wire.Ack
 		// left contains the events that are redelivered.
 		left []uint64
 	}{
-		"through":                 {oncelog.Ack{Through: 5, Failed: failed}, []uint64{3, 4, 5}},
-		"a part of the events":    {oncelog.Ack{Through: 1, Failed: failed}, []uint64{3, 4, 5}},
-		"events":                  {oncelog.Ack{Events: []uint64{1, 3}, Failed: failed}, []uint64{4, 5}},
-		"events with one between": {oncelog.Ack{Events: []uint64{1, 4}, Failed: failed}, []uint64{3, 4, 5}},
-		"two failures":            {oncelog.Ack{Events: []uint64{1}, Failed: append(failed, oncelog.Failure{ID: 4})}, []uint64{3, 4, 5}},
+		"through":                 {wire.Ack{Through: 5, Failed: failed}, []uint64{3, 4, 5}},
+		"a part of the events":    {wire.Ack{Through: 1, Failed: failed}, []uint64{3, 4, 5}},
+		"events":                  {wire.Ack{Events: []uint64{1, 3}, Failed: failed}, []uint64{4, 5}},
+		"events with one between": {wire.Ack{Events: []uint64{1, 4}, Failed: failed}, []uint64{3, 4, 5}},
+		"two failures":            {wire.Ack{Events: []uint64{1}, Failed: append(failed, wire.Failure{ID: 4})}, []uint64{3, 4, 5}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -42,14 +43,14 @@ func TestNothingBehindAFailedEventIsSettled(t *testing.T) {
 				k.put(oncelog.ConsumerSettings{Topics: []string{"a", "b"}, Lanes: 1})
 				ack := test.ack
 				var ids []uint64
-				ack.Claim, ids = k.claim(oncelog.ClaimRequest{Limit: 5})
+				ack.Claim, ids = k.claim(wire.ClaimRequest{Limit: 5})
 				require.Equal(t, []uint64{1, 2, 3, 4, 5}, ids)
 				vanish(k)
 				done, err := k.Ack(t.Context(), "c", ack)
 				require.NoError(t, err)
 				require.Zero(t, done.Left, "the rest is given back")
 				k.put(oncelog.ConsumerSettings{Topics: []string{"a"}}) // otherwise, the removed events would be reported
-				_, ids = k.claim(oncelog.ClaimRequest{})
+				_, ids = k.claim(wire.ClaimRequest{})
 				require.Equal(t, test.left, ids)
 			}
 		})
@@ -65,12 +66,12 @@ func TestAFailedEventIsNotSkippedSilently(t *testing.T) {
 	k.publish("a")
 	k.publish("a")
 	k.put(oncelog.ConsumerSettings{})
-	ack := &oncelog.Ack{Events: []uint64{1}, Failed: []oncelog.Failure{{ID: 2}}}
-	ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 2})
+	ack := &wire.Ack{Events: []uint64{1}, Failed: []wire.Failure{{ID: 2}}}
+	ack.Claim, _ = k.claim(wire.ClaimRequest{Limit: 2})
 	k.trim("a")
 	_, err := k.Ack(t.Context(), "c", *ack)
 	require.NoError(t, err)
-	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	_, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 }
 
@@ -79,11 +80,11 @@ func TestACompleteAckIsNoGapAfterRetention(t *testing.T) {
 	k := newKeeper(t)
 	k.publish("a", "a", "a")
 	k.put(oncelog.ConsumerSettings{})
-	number, _ := k.claim(oncelog.ClaimRequest{})
+	number, _ := k.claim(wire.ClaimRequest{})
 	k.publish("a")
 	k.trim("a")
-	require.Zero(t, k.mustAck(oncelog.Ack{Claim: number, Through: 1, Events: []uint64{2, 3}}).Left)
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	require.Zero(t, k.mustAck(wire.Ack{Claim: number, Through: 1, Events: []uint64{2, 3}}).Left)
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{4}, ids)
 }
 
@@ -102,15 +103,15 @@ func TestAnAckThatWaitsLosesNoLease(t *testing.T) {
 		}
 		k.publish("a", "a")
 		k.put(oncelog.ConsumerSettings{Lanes: 1, Lease: lease})
-		number, _ := k.claim(oncelog.ClaimRequest{})
+		number, _ := k.claim(wire.ClaimRequest{})
 		k.fake.CatchUpFunc = func(context.Context) error {
 			k.fake.CatchUpFunc = func(context.Context) error { return nil }
-			got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "other", Wait: 10 * lease})
+			got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "other", Wait: 10 * lease})
 			require.Empty(t, got.Events)
 			return err
 		}
 		// An ack with a failure makes the node catch up first.
-		_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Failed: []oncelog.Failure{{ID: 1}}})
+		_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Failed: []wire.Failure{{ID: 1}}})
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, time.Since(begun), 10*lease)
 	})

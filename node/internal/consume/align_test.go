@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // withSlowLane returns a keeper, and a claim for event 1 of the topic "a". Another worker has since finished the events 2
 // and 3 of the topic "b".
-func withSlowLane(t *testing.T) (*lonely, oncelog.Claimed) {
+func withSlowLane(t *testing.T) (*lonely, wire.Claimed) {
 	t.Helper()
 	k := newKeeper(t)
 	k.put(oncelog.ConsumerSettings{Key: "topic", Lanes: oncelog.MaxLanes})
@@ -22,14 +23,14 @@ func withSlowLane(t *testing.T) (*lonely, oncelog.Claimed) {
 	k.publish("b")
 	k.publish("b")
 	quick := k.claimAs("quick", 0)
-	k.mustAck(oncelog.Ack{Claim: quick.Claim, Through: quick.Through})
+	k.mustAck(wire.Ack{Claim: quick.Claim, Through: quick.Through})
 	return k, slow
 }
 
 func TestTheLastAckMovesAllLanesPastTheSettledEvents(t *testing.T) {
 	t.Parallel()
 	k, slow := withSlowLane(t)
-	k.mustAck(oncelog.Ack{Claim: slow.Claim, Through: slow.Through})
+	k.mustAck(wire.Ack{Claim: slow.Claim, Through: slow.Through})
 	k.publish("b")
 	k.trim("b")
 	require.Equal(t, []uint64{4}, positions(k.claimAs("next", 0)))
@@ -41,10 +42,10 @@ func TestALaneStaysBeforeARealGap(t *testing.T) {
 	k.publish("a")
 	k.publish("a", "b")
 	quick := k.claimAs("quick", 0)
-	k.mustAck(oncelog.Ack{Claim: quick.Claim, Through: quick.Through})
+	k.mustAck(wire.Ack{Claim: quick.Claim, Through: quick.Through})
 	k.trim("a")
-	k.mustAck(oncelog.Ack{Claim: slow.Claim, Through: slow.Through})
-	_, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "next"})
+	k.mustAck(wire.Ack{Claim: slow.Claim, Through: slow.Through})
+	_, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "next"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed, "nobody has processed event 4")
 }
 
@@ -56,13 +57,13 @@ func TestARequestThatGetsNoEventsMovesAWaitingLane(t *testing.T) {
 	k.publish("b")
 	k.publish("a")
 	k.publish("b")
-	ack := &oncelog.Ack{Events: []uint64{1, 3}, Failed: []oncelog.Failure{{ID: 2, Retry: new(time.Minute)}}}
-	ack.Claim, _ = k.claim(oncelog.ClaimRequest{})
-	_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
+	ack := &wire.Ack{Events: []uint64{1, 3}, Failed: []wire.Failure{{ID: 2, Retry: new(time.Minute)}}}
+	ack.Claim, _ = k.claim(wire.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{Ack: ack})
 	require.Empty(t, ids)
 	k.trim("b")
 	k.later()
-	_, ids = k.claim(oncelog.ClaimRequest{})
+	_, ids = k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{2}, ids)
 }
 
@@ -72,10 +73,10 @@ func TestAnAckThatLeavesNoLaneBehindDoesNotWaitForItsNode(t *testing.T) {
 		k := newKeeper(t)
 		k.put(oncelog.ConsumerSettings{})
 		k.publish("a", "a")
-		claim, ids := k.claim(oncelog.ClaimRequest{})
+		claim, ids := k.claim(wire.ClaimRequest{})
 		k.fake.ProposeFunc = func(context.Context, ...raftfsm.Operation) (uint64, error) { return 1, nil }
 		begun := time.Now()
-		k.mustAck(oncelog.Ack{Claim: claim, Events: ids})
+		k.mustAck(wire.Ack{Claim: claim, Events: ids})
 		require.Zero(t, time.Since(begun))
 	})
 }

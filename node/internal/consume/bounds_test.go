@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
@@ -202,7 +203,7 @@ func (a *audit) chanceOf(id, purpose uint64) float64 {
 	return rand.New(rand.NewPCG(a.seed+purpose, id*0x9e3779b97f4a7c15)).Float64()
 }
 
-func (a *audit) noteClaim(w *teamWorker, c oncelog.Claimed) {
+func (a *audit) noteClaim(w *teamWorker, c wire.Claimed) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, e := range c.Events {

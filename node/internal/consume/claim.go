@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -40,9 +41,9 @@ const (
 //  3. [Keeper.granted] returns the events of these lanes.
 //  4. If there is nothing to claim, the worker waits in line at this node. The first worker in line
 //     starts again at step 1 when [Keeper.wait] notices a change.
-func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest) (oncelog.Claimed, error) {
+func (k *Keeper) Claim(ctx context.Context, name string, r wire.ClaimRequest) (wire.Claimed, error) {
 	if err := r.Validate(); err != nil {
-		return oncelog.Claimed{}, err
+		return wire.Claimed{}, err
 	}
 	limit := cmp.Or(r.Limit, oncelog.DefaultClaimEvents)
 	d := demand{name: name, member: r.Member, limit: limit, dead: r.Dead, after: r.After}
@@ -108,10 +109,10 @@ type demand struct {
 // outcome is the result of an attempt.
 type outcome struct {
 	// Claimed is the response for the worker. Its Claim is 0 if there was nothing to claim.
-	oncelog.Claimed
+	wire.Claimed
 	seen observation
 	// unsent is the ack for the next attempt. It is nil once the ack is in the log.
-	unsent *oncelog.Ack
+	unsent *wire.Ack
 }
 
 // observation is the state that an offer is based on. Another attempt is only worthwhile after that
@@ -128,7 +129,7 @@ type observation struct {
 
 // attempt processes an ack, which may be nil, and claims the events that are available now. It
 // writes to the log only if necessary. advance allows an entry that only passes over events.
-func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, advance bool) (outcome, error) {
+func (k *Keeper) attempt(ctx context.Context, d demand, ack *wire.Ack, advance bool) (outcome, error) {
 	got := outcome{unsent: ack}
 	for {
 		o, err := k.offer(ctx, d, got.unsent)
@@ -212,7 +213,7 @@ func (k *Keeper) mustAdvance(ctx context.Context, c *consumer.Consumer, take *co
 func passesOver(s *oncelog.ConsumerSettings) bool { return s.Source != "" || len(s.Where) > 0 }
 
 // offer returns what a worker could get after an ack, which may be nil.
-func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, error) {
+func (k *Keeper) offer(ctx context.Context, d demand, ack *wire.Ack) (offer, error) {
 	defer k.renewDuring(ctx, d.name, ack)() // otherwise a slow read could cost the worker its finished claim
 	state, before, err := k.findFor(ctx, d.name, ack)
 	if err != nil {
@@ -401,7 +402,7 @@ func sizeOf(r *oncelog.Record) int {
 // granted returns those events of an offer that the state machine has granted. If retention has
 // removed some of them since they were read, here or on nodes that were ahead, it returns an
 // [oncelog.TrimmedError].
-func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *offer) (got oncelog.Claimed, err error) {
+func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *offer) (got wire.Claimed, err error) {
 	state := k.FSM.Consumers()
 	c := state.Find(name)
 	if c == nil || c.Claim(number) == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -44,14 +45,14 @@ func TestAWorkerWithFewerLanesGetsFewerEvents(t *testing.T) {
 		answers[uuid.UUID{2}] = membership.Answer{Status: membership.Status{Waiting: map[string]int{"c": 1}}, At: time.Now()}
 		return answers
 	}
-	got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "two lanes", Limit: 300})
+	got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "two lanes", Limit: 300})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 300)
 	k.fake.AnswersFunc = alone
-	got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "one lane", Limit: 300})
+	got, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "one lane", Limit: 300})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 150)
-	got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "one lane", Limit: 80})
+	got, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "one lane", Limit: 80})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 80, "a small claim stays as it is")
 }
@@ -74,8 +75,8 @@ func TestAFailureAndTheNextClaimAreOneEntry(t *testing.T) {
 		k := newKeeper(t)
 		k.publish(slices.Repeat([]string{"order"}, 10)...)
 		k.put(oncelog.ConsumerSettings{})
-		ack := &oncelog.Ack{Failed: []oncelog.Failure{{ID: 1}}}
-		ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 1})
+		ack := &wire.Ack{Failed: []wire.Failure{{ID: 1}}}
+		ack.Claim, _ = k.claim(wire.ClaimRequest{Limit: 1})
 		const quiet = 1100 * time.Millisecond // longer than the first pause
 		k.clock, k.seen = k.clock+uint64(quiet.Milliseconds()), k.seen.Add(-quiet)
 		var entries [][]raftfsm.Operation
@@ -83,7 +84,7 @@ func TestAFailureAndTheNextClaimAreOneEntry(t *testing.T) {
 			entries = append(entries, operations)
 			return k.operate(ctx, operations...)
 		}
-		_, ids := k.claim(oncelog.ClaimRequest{Ack: ack})
+		_, ids := k.claim(wire.ClaimRequest{Ack: ack})
 		require.NotEmpty(t, ids, "those of other lanes")
 		require.NotContains(t, ids, uint64(1))
 		require.Len(t, entries, 1)
@@ -109,10 +110,10 @@ func TestARepeatedAckStaysValidWhileItsWorkerWaits(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t)
 	k.put(oncelog.ConsumerSettings{})
-	work := func() oncelog.Ack {
+	work := func() wire.Ack {
 		k.publish("order")
-		number, ids := k.claim(oncelog.ClaimRequest{})
-		ack := oncelog.Ack{Claim: number, Through: ids[0]}
+		number, ids := k.claim(wire.ClaimRequest{})
+		ack := wire.Ack{Claim: number, Through: ids[0]}
 		_, err := k.Ack(t.Context(), "c", ack)
 		require.NoError(t, err)
 		return ack
@@ -121,10 +122,10 @@ func TestARepeatedAckStaysValidWhileItsWorkerWaits(t *testing.T) {
 	line := k.join("c", "first in line")
 	line.turn <- struct{}{}
 	claimed := make(chan error, 1)
-	var got oncelog.Claimed
+	var got wire.Claimed
 	go func() {
 		var err error
-		got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "waiting", Ack: &repeated, Wait: oncelog.MaxClaimWait})
+		got, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "waiting", Ack: &repeated, Wait: oncelog.MaxClaimWait})
 		claimed <- err
 	}()
 	require.Eventually(t, func() bool { return k.Waiting()["c"] == 2 }, time.Minute, time.Millisecond)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -204,7 +205,7 @@ func (k *Keeper) find(ctx context.Context, name string, current bool) (consumer.
 // claim and the next one. With a hanging disk, that can take longer than a lease.
 //
 // stop cancels a renewal in progress, and waits for it, so that nothing uses the cluster after the request.
-func (k *Keeper) renewDuring(ctx context.Context, name string, a *oncelog.Ack) (stop func()) {
+func (k *Keeper) renewDuring(ctx context.Context, name string, a *wire.Ack) (stop func()) {
 	if a == nil {
 		return func() {}
 	}

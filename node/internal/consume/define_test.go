@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -20,7 +21,7 @@ func TestDefiningKeepsTheSelectionThePositionAndTheClaims(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.True(t, created)
-	claim, ids := k.claim(oncelog.ClaimRequest{})
+	claim, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1, 2}, ids)
 
 	for _, other := range []oncelog.ConsumerSettings{

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -22,11 +23,11 @@ func (l *lonely) erase(ids ...uint64) {
 // reportFailure reports that an event has failed, and asks for a long pause.
 func (l *lonely) reportFailure(claim, id uint64, giveUp bool) {
 	l.t.Helper()
-	f := oncelog.Failure{ID: id, Reason: "the password is hunter2", GiveUp: giveUp}
+	f := wire.Failure{ID: id, Reason: "the password is hunter2", GiveUp: giveUp}
 	if !giveUp {
 		f.Retry = new(time.Minute)
 	}
-	_, err := l.Ack(l.t.Context(), "c", oncelog.Ack{Claim: claim, Failed: []oncelog.Failure{f}, Release: true})
+	_, err := l.Ack(l.t.Context(), "c", wire.Ack{Claim: claim, Failed: []wire.Failure{f}, Release: true})
 	require.NoError(l.t, err)
 }
 
@@ -34,7 +35,7 @@ func (l *lonely) reportFailure(claim, id uint64, giveUp bool) {
 // consumer remembers no failure.
 func (l *lonely) requireNext(id uint64) {
 	l.t.Helper()
-	got, err := l.Claim(l.t.Context(), "c", oncelog.ClaimRequest{Member: "next"})
+	got, err := l.Claim(l.t.Context(), "c", wire.ClaimRequest{Member: "next"})
 	require.NoError(l.t, err)
 	require.NotEmpty(l.t, got.Events)
 	require.Equal(l.t, id, got.Events[0].ID)
@@ -77,7 +78,7 @@ func TestALaneContinuesAfterAnErasedEvent(t *testing.T) {
 				}
 				l.put(oncelog.ConsumerSettings{Lanes: 1})
 				l.publish("a", "a", "a")
-				claim, ids := l.claim(oncelog.ClaimRequest{})
+				claim, ids := l.claim(wire.ClaimRequest{})
 				require.Equal(t, []uint64{1, 2, 3}, ids)
 				story(l, claim)
 				l.requireNext(2)
@@ -97,7 +98,7 @@ func TestAStalePlanDeliversNoErasedEvent(t *testing.T) {
 		l.erase(2)
 		return l.operate(ctx, operations...)
 	}
-	_, ids := l.claim(oncelog.ClaimRequest{})
+	_, ids := l.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1, 3}, ids)
 }
 
@@ -121,15 +122,15 @@ func TestAnIdleWorkerGetsNoGapForAnErasedEvent(t *testing.T) {
 	l.publish("b")
 	l.publish("a")
 	l.erase(2)
-	_, ids := l.claim(oncelog.ClaimRequest{})
+	_, ids := l.claim(wire.ClaimRequest{})
 	require.Empty(t, ids)
 	applied := l.Store.Applied()
-	l.claim(oncelog.ClaimRequest{})
+	l.claim(wire.ClaimRequest{})
 	require.Equal(t, applied, l.Store.Applied(), "the lanes only have to move once")
 
 	l.publish("a")
 	l.trim("a")
-	_, ids = l.claim(oncelog.ClaimRequest{})
+	_, ids = l.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{3}, ids)
 }
 
@@ -138,11 +139,11 @@ func TestTheFailureOfAnErasedEventOnlyStopsItsOwnLane(t *testing.T) {
 	k := withThreeLanes(t, 0)
 	claimed := k.claimAs("m", 0)
 	k.erase(1)
-	failed := []oncelog.Failure{{ID: 1}}
-	require.Equal(t, 3, k.mustAck(oncelog.Ack{Claim: claimed.Claim, Events: []uint64{2, 5}, Failed: failed}).Left)
+	failed := []wire.Failure{{ID: 1}}
+	require.Equal(t, 3, k.mustAck(wire.Ack{Claim: claimed.Claim, Events: []uint64{2, 5}, Failed: failed}).Left)
 	require.Empty(t, k.claimAs("other", 0).Events, "the claim still has the lanes of 3, 4 and 6")
 
 	// Through would include event 4, which the worker hasn't started.
-	require.Zero(t, k.mustAck(oncelog.Ack{Claim: claimed.Claim, Through: 6, Failed: failed}).Left)
+	require.Zero(t, k.mustAck(wire.Ack{Claim: claimed.Claim, Through: 6, Failed: failed}).Left)
 	require.Equal(t, []uint64{3, 4, 6}, positions(k.claimAs("other", 0)))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -138,7 +139,7 @@ func (l *lonely) put(s oncelog.ConsumerSettings) {
 }
 
 // claim returns the number of a claim and the ids of its events.
-func (l *lonely) claim(r oncelog.ClaimRequest) (number uint64, ids []uint64) {
+func (l *lonely) claim(r wire.ClaimRequest) (number uint64, ids []uint64) {
 	l.t.Helper()
 	r.Member = "m"
 	got, err := l.Claim(l.t.Context(), "c", r)

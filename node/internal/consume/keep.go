@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
@@ -13,15 +14,15 @@ import (
 // keep applies an ack, and gives back the lanes that aren't in a.Keep. The state machine can't shrink
 // a claim, so one entry ends the claim and grants a smaller one. No other worker can get the kept
 // lanes in between.
-func (k *Keeper) keep(ctx context.Context, name string, a oncelog.Ack) (oncelog.Acked, error) {
+func (k *Keeper) keep(ctx context.Context, name string, a wire.Ack) (wire.Acked, error) {
 	for {
 		state, c, err := k.find(ctx, name, true)
 		if err != nil {
-			return oncelog.Acked{}, err
+			return wire.Acked{}, err
 		}
 		// The last round has replaced the claim, or an earlier request whose response was lost.
 		if number := replacementOf(c, &a); number > 0 {
-			return k.ack(ctx, name, oncelog.Ack{Claim: number, Through: a.Through})
+			return k.ack(ctx, name, wire.Ack{Claim: number, Through: a.Through})
 		}
 		operations, err := k.planReplacement(ctx, state, c, &a)
 		if errors.Is(err, oncelog.ErrTrimmed) {
@@ -32,7 +33,7 @@ func (k *Keeper) keep(ctx context.Context, name string, a oncelog.Ack) (oncelog.
 			return acked, err
 		}
 		if err != nil {
-			return oncelog.Acked{}, err
+			return wire.Acked{}, err
 		}
 		if operations == nil {
 			return k.ack(ctx, name, a)
@@ -40,13 +41,13 @@ func (k *Keeper) keep(ctx context.Context, name string, a oncelog.Ack) (oncelog.
 		_, err = k.propose(ctx, name, operations...)
 		// The claim also looks lost if another attempt of this request was faster.
 		if err != nil && !errors.Is(err, consumer.ErrChanged) && !errors.Is(err, oncelog.ErrClaimLost) {
-			return oncelog.Acked{}, err
+			return wire.Acked{}, err
 		}
 	}
 }
 
 // replacementOf returns the number of the claim that has replaced the claim of an ack, or 0.
-func replacementOf(c *consumer.Consumer, a *oncelog.Ack) uint64 {
+func replacementOf(c *consumer.Consumer, a *wire.Ack) uint64 {
 	number := claimOf(c, a.Member)
 	if number <= a.Claim || c.Claim(a.Claim) != nil || len(c.Claim(number).Redeliveries) > 0 {
 		return 0
@@ -65,7 +66,7 @@ func replacementOf(c *consumer.Consumer, a *oncelog.Ack) uint64 {
 // It returns an [oncelog.TrimmedError] if the lanes must wait in the claim, because their next worker would get a 410.
 // The lane of a removed event is unknown, so only a later ack can show that the gap had nothing but running jobs.
 func (k *Keeper) planReplacement(
-	ctx context.Context, state consumer.State, c *consumer.Consumer, a *oncelog.Ack,
+	ctx context.Context, state consumer.State, c *consumer.Consumer, a *wire.Ack,
 ) ([]raftfsm.Operation, error) {
 	defer k.renewDuring(ctx, c.Name, a)()
 	p, err := k.progress(ctx, c, a, "")

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -22,21 +23,21 @@ func withThreeLanes(t *testing.T, attempts int) *lonely {
 	return k
 }
 
-func (l *lonely) claimAs(member string, limit int) oncelog.Claimed {
+func (l *lonely) claimAs(member string, limit int) wire.Claimed {
 	l.t.Helper()
-	got, err := l.Claim(l.t.Context(), "c", oncelog.ClaimRequest{Member: member, Limit: limit})
+	got, err := l.Claim(l.t.Context(), "c", wire.ClaimRequest{Member: member, Limit: limit})
 	require.NoError(l.t, err)
 	return got
 }
 
-func (l *lonely) mustAck(a oncelog.Ack) oncelog.Acked {
+func (l *lonely) mustAck(a wire.Ack) wire.Acked {
 	l.t.Helper()
 	acked, err := l.Ack(l.t.Context(), "c", a)
 	require.NoError(l.t, err)
 	return acked
 }
 
-func positions(c oncelog.Claimed) (ids []uint64) {
+func positions(c wire.Claimed) (ids []uint64) {
 	for _, e := range c.Events {
 		ids = append(ids, e.ID)
 	}
@@ -47,7 +48,7 @@ func TestKeepGivesTheOtherLanesBack(t *testing.T) {
 	t.Parallel()
 	k := withThreeLanes(t, 0)
 	slow := k.claimAs("slow", 0)
-	keep := oncelog.Ack{Claim: slow.Claim, Events: []uint64{1}, Keep: []int{slow.Events[1].Lane}, Member: "slow"}
+	keep := wire.Ack{Claim: slow.Claim, Events: []uint64{1}, Keep: []int{slow.Events[1].Lane}, Member: "slow"}
 	kept := k.mustAck(keep)
 	require.Greater(t, kept.Claim, slow.Claim)
 	require.Equal(t, 2, kept.Left)
@@ -59,7 +60,7 @@ func TestKeepGivesTheOtherLanesBack(t *testing.T) {
 		require.False(t, e.Redelivered)
 	}
 	require.Equal(t, kept, k.mustAck(keep), "a retry after a lost response")
-	require.Zero(t, k.mustAck(oncelog.Ack{Claim: kept.Claim, Events: []uint64{1, 2, 5}}).Left)
+	require.Zero(t, k.mustAck(wire.Ack{Claim: kept.Claim, Events: []uint64{1, 2, 5}}).Left)
 	require.EqualValues(t, 3, k.state().Lag)
 }
 
@@ -69,7 +70,7 @@ func TestKeepDoesNotReturnAnotherClaim(t *testing.T) {
 	k := withThreeLanes(t, 0)
 	first := k.claimAs("m", 0)
 	second := k.claimAs("m", 0)
-	keep := oncelog.Ack{Claim: first.Claim, Keep: []int{first.Events[0].Lane}, Member: "m"}
+	keep := wire.Ack{Claim: first.Claim, Keep: []int{first.Events[0].Lane}, Member: "m"}
 	_, err := k.Ack(t.Context(), "c", keep)
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
 
@@ -84,11 +85,11 @@ func TestKeepSurvivesALaneThatMoves(t *testing.T) {
 	got := k.claimAs("m", 0)
 	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		if len(operations) > 1 && k.state().Lag == 6 { // a late renewal overtakes the entry
-			k.mustAck(oncelog.Ack{Claim: got.Claim, Events: []uint64{1}})
+			k.mustAck(wire.Ack{Claim: got.Claim, Events: []uint64{1}})
 		}
 		return k.operate(ctx, operations...)
 	}
-	kept := k.mustAck(oncelog.Ack{Claim: got.Claim, Keep: []int{got.Events[0].Lane}, Member: "m"})
+	kept := k.mustAck(wire.Ack{Claim: got.Claim, Keep: []int{got.Events[0].Lane}, Member: "m"})
 	require.Greater(t, kept.Claim, got.Claim)
 	require.Equal(t, 1, kept.Left)
 }
@@ -98,7 +99,7 @@ func TestKeepLeavesAClaimThatCannotBeReplaced(t *testing.T) {
 	k := withThreeLanes(t, 0)
 	got := k.claimAs("m", 0)
 	k.put(oncelog.ConsumerSettings{Topics: []string{"a", "b"}})
-	kept := k.mustAck(oncelog.Ack{Claim: got.Claim, Keep: []int{got.Events[0].Lane}, Member: "m"})
+	kept := k.mustAck(wire.Ack{Claim: got.Claim, Keep: []int{got.Events[0].Lane}, Member: "m"})
 	require.Equal(t, got.Claim, kept.Claim)
 	require.Positive(t, kept.Left)
 }
@@ -109,7 +110,7 @@ func TestAWorkerWithSeveralClaimsCountsOnce(t *testing.T) {
 		members []string
 		most    int
 	}{
-		"derived names":   {[]string{"w", oncelog.MemberOf("w", 2), oncelog.MemberOf("w", 3)}, 128},
+		"derived names":   {[]string{"w", wire.MemberOf("w", 2), wire.MemberOf("w", 3)}, 128},
 		"users' own ones": {[]string{"w", "w+2", "w/3"}, 64},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +119,7 @@ func TestAWorkerWithSeveralClaimsCountsOnce(t *testing.T) {
 			for _, member := range c.members {
 				require.Len(t, k.claimAs(member, 1).Events, 1)
 			}
-			waiting := oncelog.MemberOf("w", 4)
+			waiting := wire.MemberOf("w", 4)
 			defer k.leave("c", waiting, k.join("c", waiting))
 			require.Zero(t, k.Waiting()["c"], "the other nodes count its claims")
 			_, most := k.share(k.FSM.Consumers().Find("c"), "new")
@@ -133,16 +134,16 @@ func TestARetryWithLimitedAttemptsWaitsForTheWorkersOtherClaims(t *testing.T) {
 		k := withThreeLanes(t, attempts)
 		slow := k.claimAs("w", 1)
 		require.Equal(t, new(false), slow.Alone)
-		second := oncelog.MemberOf("w", 2)
-		k.mustAck(oncelog.Ack{Claim: k.claimAs(second, 1).Claim, Failed: []oncelog.Failure{{ID: 2}}})
+		second := wire.MemberOf("w", 2)
+		k.mustAck(wire.Ack{Claim: k.claimAs(second, 1).Claim, Failed: []wire.Failure{{ID: 2}}})
 		k.clock += 1000
-		k.mustAck(oncelog.Ack{Claim: slow.Claim}) // moves the log's own time past the pause
+		k.mustAck(wire.Ack{Claim: slow.Claim}) // moves the log's own time past the pause
 
 		retry := k.claimAs(second, 0)
 		require.Equal(t, new(isLimited), retry.Alone)
 		if isLimited {
 			require.Zero(t, retry.Claim)
-			k.mustAck(oncelog.Ack{Claim: slow.Claim, Through: 1, Release: true})
+			k.mustAck(wire.Ack{Claim: slow.Claim, Through: 1, Release: true})
 			retry = k.claimAs(second, 0)
 			require.Equal(t, new(true), retry.Alone)
 		}
@@ -170,7 +171,7 @@ func TestEventsOfALostClaimAreMarked(t *testing.T) {
 						marked = append(marked, e.ID)
 					}
 				}
-				k.mustAck(oncelog.Ack{Claim: got.Claim, Through: got.Through})
+				k.mustAck(wire.Ack{Claim: got.Claim, Through: got.Through})
 			}
 			require.Equal(t, []uint64{1, 2}, marked)
 		})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
@@ -41,7 +42,7 @@ func (l *line) workersExcept(holders map[string]int) map[string]bool {
 		return workers
 	}
 	for member := range l.members {
-		worker := oncelog.WorkerOf(member)
+		worker := wire.WorkerOf(member)
 		if _, holds := holders[worker]; !holds {
 			workers[worker] = true
 		}

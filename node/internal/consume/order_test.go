@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -37,7 +38,7 @@ func TestOnlyAChosenKeyKeepsTheOrder(t *testing.T) {
 			k.put(test.settings)
 			overtaken := false
 			for range 10 {
-				for number, ids := k.claim(oncelog.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(oncelog.ClaimRequest{Limit: 1}) {
+				for number, ids := k.claim(wire.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(wire.ClaimRequest{Limit: 1}) {
 					overtaken = overtaken || ids[0] == 2
 					k.fail(number, ids)
 				}

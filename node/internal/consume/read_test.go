@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
@@ -38,14 +39,14 @@ func TestAClaimThatReadsForLongKeepsItsProgress(t *testing.T) {
 		defer cancel()
 		return k.operate(ctx, operations...)
 	}
-	_, err := k.Claim(ctx, "c", oncelog.ClaimRequest{Member: "m"})
+	_, err := k.Claim(ctx, "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, context.Canceled)
 	state := k.FSM.Consumers()
 	for _, lane := range state.Find("c").Lanes {
 		require.Positive(t, lane.Done)
 		require.Less(t, lane.Done, uint64(others))
 	}
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{others + 1}, ids)
 }
 
@@ -58,16 +59,16 @@ func TestAClaimHandsOutWhatItHas(t *testing.T) {
 	k.publish(many()...)
 	k.publish("rare")
 	k.put(oncelog.ConsumerSettings{Source: "rare", Lanes: 1})
-	number, ids := k.claim(oncelog.ClaimRequest{})
+	number, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1, 2, 3, others + 4}, ids)
 	k.readTime = 0
-	done, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Events: []uint64{1}})
+	done, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Events: []uint64{1}})
 	require.NoError(t, err)
 	require.Equal(t, 3, done.Left)
 	clear(k.windows) // otherwise, this node would need no time
-	number, ids = k.claim(oncelog.ClaimRequest{})
+	number, ids = k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{2, 3}, ids)
-	_, ids = k.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: number, Through: 3}})
+	_, ids = k.claim(wire.ClaimRequest{Ack: &wire.Ack{Claim: number, Through: 3}})
 	require.Equal(t, []uint64{others + 4}, ids)
 }
 
@@ -81,7 +82,7 @@ func TestALongReadMissesNothingFromBefore(t *testing.T) {
 	k.publish("trimmed", "rare")
 	k.trim("trimmed")
 	k.put(oncelog.ConsumerSettings{Source: "rare"})
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{others + 3}, ids)
 }
 
@@ -92,8 +93,8 @@ func TestALongReadLosesNoLease(t *testing.T) {
 	k := newKeeper(t)
 	k.publish("a", "a")
 	k.put(oncelog.ConsumerSettings{Lease: time.Second})
-	ack := &oncelog.Ack{}
-	ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 1})
+	ack := &wire.Ack{}
+	ack.Claim, _ = k.claim(wire.ClaimRequest{Limit: 1})
 	renewed, once := make(chan struct{}), sync.Once{}
 	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		if a, err := consumer.DecodeAck(operations[0].Argument); err == nil && a.Claim == ack.Claim && !a.All && !a.Release {
@@ -109,7 +110,7 @@ func TestALongReadLosesNoLease(t *testing.T) {
 		}
 		return nil
 	}
-	_, ids := k.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: ack.Claim, Through: 1}})
+	_, ids := k.claim(wire.ClaimRequest{Ack: &wire.Ack{Claim: ack.Claim, Through: 1}})
 	require.Equal(t, []uint64{2}, ids)
 }
 
@@ -125,7 +126,7 @@ func TestARenewalEndsWithItsRequest(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			return 0, ctx.Err()
 		}
-		stop := k.renewDuring(t.Context(), "c", &oncelog.Ack{Claim: 1})
+		stop := k.renewDuring(t.Context(), "c", &wire.Ack{Claim: 1})
 		time.Sleep(2 * renewInterval)
 		require.True(t, isRenewing.Load())
 		stop()

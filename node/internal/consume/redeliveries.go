@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -109,10 +110,10 @@ func (k *Keeper) event(
 }
 
 // progressOfRedeliveries does the work of [Keeper.progress] for a claim of individual events.
-func (k *Keeper) progressOfRedeliveries(c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack) progress {
+func (k *Keeper) progressOfRedeliveries(c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack) progress {
 	p := progress{ack: newAck(c, a)}
 	for _, e := range claim.Redeliveries {
-		i := slices.IndexFunc(a.Failed, func(f oncelog.Failure) bool { return f.ID == e.ID })
+		i := slices.IndexFunc(a.Failed, func(f wire.Failure) bool { return f.ID == e.ID })
 		switch {
 		case i >= 0:
 			step := failedStep(&a.Failed[i])

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
@@ -26,9 +27,9 @@ func (l *lonely) later() {
 // fail reports the events of a claim as failed.
 func (l *lonely) fail(number uint64, ids []uint64) {
 	l.t.Helper()
-	a := oncelog.Ack{Claim: number}
+	a := wire.Ack{Claim: number}
 	for _, id := range ids {
-		a.Failed = append(a.Failed, oncelog.Failure{ID: id, Reason: "the database is away"})
+		a.Failed = append(a.Failed, wire.Failure{ID: id, Reason: "the database is away"})
 	}
 	_, err := l.Ack(l.t.Context(), "c", a)
 	require.NoError(l.t, err)
@@ -49,7 +50,7 @@ func TestAFailingEventIsSetAsideAndRetried(t *testing.T) {
 	k.publish("order")
 	k.put(oncelog.ConsumerSettings{Topics: []string{"order"}})
 	for attempt := 1; attempt <= 10; attempt++ {
-		got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+		got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 		require.NoError(t, err)
 		require.Len(t, got.Events, 1, "attempt %d", attempt)
 		require.Equal(t, attempt, got.Events[0].Attempt)
@@ -65,13 +66,13 @@ func TestAFailingEventIsSetAsideAndRetried(t *testing.T) {
 		require.Equal(t, "order", c.Failures[0].Topic)
 		require.Positive(t, c.Failures[0].Left)
 		require.LessOrEqual(t, c.Failures[0].Left, time.Minute)
-		number, _ := k.claim(oncelog.ClaimRequest{})
+		number, _ := k.claim(wire.ClaimRequest{})
 		require.Zero(t, number, "its pause isn't over")
 		k.later()
 	}
-	number, ids := k.claim(oncelog.ClaimRequest{})
+	number, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1}, ids)
-	_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Through: 1})
+	_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Through: 1})
 	require.NoError(t, err)
 	c := k.state()
 	require.Zero(t, c.Failing+c.Dead)
@@ -86,16 +87,16 @@ func TestEventsThatWereSetAsideAndAreGone(t *testing.T) {
 	k.publish("order", "mail")
 	k.put(oncelog.ConsumerSettings{Topics: []string{"order", "mail"}})
 	for range 5 {
-		for number, ids := k.claim(oncelog.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(oncelog.ClaimRequest{Limit: 1}) {
+		for number, ids := k.claim(wire.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(wire.ClaimRequest{Limit: 1}) {
 			k.fail(number, ids)
 		}
 		k.later()
 	}
 	require.Equal(t, 2, k.state().Failing)
 	k.put(oncelog.ConsumerSettings{Topics: []string{"mail"}})
-	for number, ids := k.claim(oncelog.ClaimRequest{}); number > 0; number, ids = k.claim(oncelog.ClaimRequest{}) {
+	for number, ids := k.claim(wire.ClaimRequest{}); number > 0; number, ids = k.claim(wire.ClaimRequest{}) {
 		require.Equal(t, []uint64{2}, ids)
-		_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Through: 2})
+		_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Through: 2})
 		require.NoError(t, err)
 	}
 	letters, err := k.DeadLetters(t.Context(), "c", 0, 10)
@@ -111,21 +112,21 @@ func TestDeadLettersAreRetriedOnRequest(t *testing.T) {
 	k := newKeeper(t)
 	k.publish("a", "b", "c")
 	k.put(oncelog.ConsumerSettings{MaxAttempts: 1})
-	for number, ids := k.claim(oncelog.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(oncelog.ClaimRequest{Limit: 1}) {
+	for number, ids := k.claim(wire.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(wire.ClaimRequest{Limit: 1}) {
 		k.fail(number, ids)
 	}
 	require.Equal(t, 3, k.state().Dead)
-	got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m", Dead: true, Limit: 2})
+	got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m", Dead: true, Limit: 2})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 2)
 	require.Equal(t, 2, got.Events[0].Attempt)
 	k.fail(got.Claim, []uint64{1})
-	_, err = k.Ack(t.Context(), "c", oncelog.Ack{Claim: got.Claim, Events: []uint64{2}})
+	_, err = k.Ack(t.Context(), "c", wire.Ack{Claim: got.Claim, Events: []uint64{2}})
 	require.NoError(t, err)
-	got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m", Dead: true, After: 2, Wait: time.Second})
+	got, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m", Dead: true, After: 2, Wait: time.Second})
 	require.NoError(t, err)
 	require.Equal(t, uint64(3), got.Events[0].ID)
-	got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m", Dead: true, After: 3, Ack: &oncelog.Ack{Claim: got.Claim, Through: 3}})
+	got, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m", Dead: true, After: 3, Ack: &wire.Ack{Claim: got.Claim, Through: 3}})
 	require.NoError(t, err)
 	require.Zero(t, got.Claim)
 	letters, err := k.DeadLetters(t.Context(), "c", 0, 10)
@@ -157,14 +158,14 @@ func TestNothingIsConfirmed(t *testing.T) {
 		k.publish("acknowledged before at another node")
 		return nil
 	}
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1}, ids)
 
 	k = newKeeper(t)
 	k.put(oncelog.ConsumerSettings{})
 	cut := errors.New("no quorum")
 	k.fake.CatchUpFunc = func(context.Context) error { return cut }
-	_, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	_, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, cut)
 }
 
@@ -181,7 +182,7 @@ func TestAClaimHasNoRemovedEvents(t *testing.T) {
 		k.trim("order")
 		return ask(ctx, operations...)
 	}
-	_, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	_, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 }
 
@@ -191,7 +192,7 @@ func TestAskedForEvents(t *testing.T) {
 	k := newKeeper(t)
 	k.put(oncelog.ConsumerSettings{})
 	require.Zero(t, k.state().Asked)
-	k.claim(oncelog.ClaimRequest{})
+	k.claim(wire.ClaimRequest{})
 	require.WithinDuration(t, time.Now(), k.state().Asked, 10*time.Second)
 	k.asked["c"] = time.Now().Add(-2 * time.Minute)
 	require.Zero(t, k.state().Asked)
@@ -209,18 +210,18 @@ func TestAPersonHearsOfEventsThatAreGone(t *testing.T) {
 	k.publish("order")
 	k.put(oncelog.ConsumerSettings{Topics: []string{"order", "mail"}})
 	for range 5 {
-		k.fail(k.claim(oncelog.ClaimRequest{}))
+		k.fail(k.claim(wire.ClaimRequest{}))
 		k.later()
 	}
 	k.publish("mail")
 	for k.FSM.Consumers().LastClaim%redeliverEvery != 0 {
-		number, ids := k.claim(oncelog.ClaimRequest{})
+		number, ids := k.claim(wire.ClaimRequest{})
 		require.Len(t, ids, 1)
-		_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Release: true})
+		_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Release: true})
 		require.NoError(t, err)
 	}
 	k.put(oncelog.ConsumerSettings{Topics: []string{"none"}})
-	number, _ := k.claim(oncelog.ClaimRequest{})
+	number, _ := k.claim(wire.ClaimRequest{})
 	require.Zero(t, number)
 	require.Equal(t, 1, k.state().Dead)
 }
@@ -241,7 +242,7 @@ func TestAClaimMissesOnlyItsOwnEvents(t *testing.T) {
 		k.trim("other")
 		return ask(ctx, operations...)
 	}
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1, 3}, ids)
 }
 
@@ -256,13 +257,13 @@ func TestMoreWorkersThanClaimsOfDeadLetters(t *testing.T) {
 	}
 	k.publish(topics...)
 	k.put(oncelog.ConsumerSettings{MaxAttempts: 1, Lanes: oncelog.MaxLanes})
-	for number, ids := k.claim(oncelog.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(oncelog.ClaimRequest{Limit: 1}) {
+	for number, ids := k.claim(wire.ClaimRequest{Limit: 1}); number > 0; number, ids = k.claim(wire.ClaimRequest{Limit: 1}) {
 		k.fail(number, ids)
 	}
-	claim := func(i int) oncelog.Claimed {
+	claim := func(i int) wire.Claimed {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		got, err := k.Claim(ctx, "c", oncelog.ClaimRequest{Member: strconv.Itoa(i), Dead: true, Limit: 1})
+		got, err := k.Claim(ctx, "c", wire.ClaimRequest{Member: strconv.Itoa(i), Dead: true, Limit: 1})
 		require.NoError(t, err)
 		return got
 	}
@@ -278,7 +279,7 @@ func TestMoreWorkersThanClaimsOfDeadLetters(t *testing.T) {
 func TestAskedForAnUnknownConsumer(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t)
-	_, err := k.Claim(t.Context(), "unknown", oncelog.ClaimRequest{Member: "m"})
+	_, err := k.Claim(t.Context(), "unknown", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrNotFound)
 	require.Empty(t, k.Asked())
 }
@@ -289,8 +290,8 @@ func TestDeadLettersTakeNoLanes(t *testing.T) {
 	k := newKeeper(t)
 	k.publish("order")
 	k.put(oncelog.ConsumerSettings{MaxAttempts: 1})
-	k.fail(k.claim(oncelog.ClaimRequest{}))
-	got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "dead", Dead: true})
+	k.fail(k.claim(wire.ClaimRequest{}))
+	got, err := k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "dead", Dead: true})
 	require.NoError(t, err)
 	require.NotZero(t, got.Claim)
 	share, _ := k.share(k.FSM.Consumers().Find("c"), "m")

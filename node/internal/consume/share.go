@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -17,7 +17,7 @@ const maxAnswerAge = 5 * time.Second
 // share the lanes that are free. For example, with 16 lanes and 12 workers, each worker has one or
 // two lanes, and none is idle.
 func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
-	worker := oncelog.WorkerOf(member)
+	worker := wire.WorkerOf(member)
 	holders := holdersOf(c, member, k.now())
 	left := len(c.Lanes)
 	for _, held := range holders {
@@ -43,7 +43,7 @@ func holdersOf(c *consumer.Consumer, except string, now uint64) map[string]int {
 	for _, claim := range c.Claims {
 		// A claim of dead letters has no lanes, and the lanes of an expired claim are free.
 		if claim.Member != except && now < claim.Until && !claim.Dead {
-			holders[oncelog.WorkerOf(claim.Member)] += lanes[claim.Number]
+			holders[wire.WorkerOf(claim.Member)] += lanes[claim.Number]
 		}
 	}
 	return holders
@@ -64,9 +64,9 @@ func (k *Keeper) othersWaiting(name string, holders map[string]int) (waiting int
 
 // hasOtherClaim reports whether a member's worker has a claim under another name.
 func (k *Keeper) hasOtherClaim(c *consumer.Consumer, member string) bool {
-	worker, now := oncelog.WorkerOf(member), k.now()
+	worker, now := wire.WorkerOf(member), k.now()
 	return slices.ContainsFunc(c.Claims, func(claim consumer.Claim) bool {
-		return claim.Member != member && now < claim.Until && oncelog.WorkerOf(claim.Member) == worker
+		return claim.Member != member && now < claim.Until && wire.WorkerOf(claim.Member) == worker
 	})
 }
 

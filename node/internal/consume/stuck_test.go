@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 func TestWhenAnEventCountsAsStuck(t *testing.T) {
@@ -34,7 +35,7 @@ func TestAStuckConsumerShowsWhatWaits(t *testing.T) {
 	k := newKeeper(t)
 	k.put(oncelog.ConsumerSettings{Topics: []string{"order*"}, Key: "source"})
 	k.publish("order")
-	number, ids := k.claim(oncelog.ClaimRequest{})
+	number, ids := k.claim(wire.ClaimRequest{})
 	require.Empty(t, k.Stuck())
 	k.fail(number, ids)
 
@@ -68,17 +69,17 @@ func TestAConsumerIsBlockedExactlyIfItsClaimsMissRemovedEvents(t *testing.T) {
 	}
 	k.trim("mail")
 	require.Empty(t, k.state().Blocked, "another topic")
-	number, ids := k.claim(oncelog.ClaimRequest{})
+	number, ids := k.claim(wire.ClaimRequest{})
 	k.trim("order")
 	require.Empty(t, k.state().Blocked, "a worker already has the removed event")
-	_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Events: ids})
+	_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Events: ids})
 	require.NoError(t, err)
 
 	k.publish("order")
 	k.publish("order")
 	require.EqualValues(t, 2, k.state().Lag)
 	k.trim("order")
-	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	_, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 	c := k.state()
 	require.Equal(t, "retention", c.Blocked)

@@ -35,7 +35,7 @@ type team struct {
 	// losesReply, if set, decides after each request whether its response is lost.
 	losesReply func() bool
 	// onClaim, if set, gets each claim when the node responds with it.
-	onClaim func(*teamWorker, oncelog.Claimed)
+	onClaim func(*teamWorker, wire.Claimed)
 }
 
 // newTeam returns a team without workers, whose consumer "c" has a backlog. Each entry takes commit. The events'
@@ -159,7 +159,7 @@ func (w *teamWorker) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // serve returns the body of a request's response, and the claim that it contains.
-func (tm *team) serve(r *http.Request) (text []byte, claimed oncelog.Claimed, err error) {
+func (tm *team) serve(r *http.Request) (text []byte, claimed wire.Claimed, err error) {
 	if r.Method == http.MethodGet {
 		s := tm.FSM.Consumers().Find("c").Settings
 		text, err = wire.AppendConsumer(nil, &oncelog.Consumer{Name: "c", ConsumerSettings: s, Selection: selectionText(&s)})

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -34,14 +35,14 @@ func TestAConsumerGetsOnlyWhatMeetsItsConditions(t *testing.T) {
 	l.put(oncelog.ConsumerSettings{Where: []string{"level=error", "level=fatal"}, Lanes: 1})
 	require.EqualValues(t, 3, l.shown().Lag)
 
-	claim, ids := l.claim(oncelog.ClaimRequest{})
+	claim, ids := l.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{2, 4, 5}, ids)
-	failed := []oncelog.Failure{{ID: 4, Retry: new(time.Duration)}}
-	claim, ids = l.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: claim, Events: []uint64{2}, Failed: failed}})
+	failed := []wire.Failure{{ID: 4, Retry: new(time.Duration)}}
+	claim, ids = l.claim(wire.ClaimRequest{Ack: &wire.Ack{Claim: claim, Events: []uint64{2}, Failed: failed}})
 	require.Equal(t, []uint64{4}, ids, "the events in between don't count as unsettled")
-	claim, ids = l.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: claim, Through: 4}})
+	claim, ids = l.claim(wire.ClaimRequest{Ack: &wire.Ack{Claim: claim, Through: 4}})
 	require.Equal(t, []uint64{5}, ids)
-	_, ids = l.claim(oncelog.ClaimRequest{Ack: &oncelog.Ack{Claim: claim, Through: 7}})
+	_, ids = l.claim(wire.ClaimRequest{Ack: &wire.Ack{Claim: claim, Through: 7}})
 	require.Empty(t, ids)
 	c := l.shown()
 	require.Equal(t, []uint64{0, 7}, []uint64{c.Lag, c.Done})
@@ -64,7 +65,7 @@ func TestConditionsChangeOnlyOnRequest(t *testing.T) {
 		l.put(oncelog.ConsumerSettings{Where: c.where})
 		_, err := l.SeekConsumer(t.Context(), "c", 0)
 		require.NoError(t, err)
-		_, ids := l.claim(oncelog.ClaimRequest{})
+		_, ids := l.claim(wire.ClaimRequest{})
 		require.Equal(t, c.want, ids, "%q", c.where)
 		selections[l.shown().Selection] = true
 	}
@@ -82,7 +83,7 @@ func TestAStalePlanDeliversNothingUnfiltered(t *testing.T) {
 		l.put(oncelog.ConsumerSettings{Where: []string{"level=error"}})
 		return l.operate(ctx, operations...)
 	}
-	_, ids := l.claim(oncelog.ClaimRequest{})
+	_, ids := l.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{2}, ids)
 }
 
@@ -116,11 +117,11 @@ func TestAWaitingWorkerStaysAheadOfRetention(t *testing.T) {
 				return last, nil
 			}
 			l.put(settings)
-			var claimed oncelog.Claimed
+			var claimed wire.Claimed
 			ended := make(chan error)
 			go func() {
 				var err error
-				claimed, err = l.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
+				claimed, err = l.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m", Wait: oncelog.MaxClaimWait})
 				ended <- err
 			}()
 			require.Eventually(t, func() bool { return l.Waiting()["c"] == 1 }, time.Minute, time.Millisecond)
@@ -142,6 +143,6 @@ func TestOtherTopicsCostNoEntry(t *testing.T) {
 	l.put(oncelog.ConsumerSettings{Topics: []string{"app"}, Where: []string{"level=error"}})
 	l.publish("other")
 	applied := l.Store.Applied()
-	l.claim(oncelog.ClaimRequest{})
+	l.claim(wire.ClaimRequest{})
 	require.Equal(t, applied, l.Store.Applied())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
@@ -86,11 +87,11 @@ func TestMovedToBeforeARemovedEvent(t *testing.T) {
 	}
 	k.trim("order")
 	k.put(oncelog.ConsumerSettings{})
-	_, ids := k.claim(oncelog.ClaimRequest{})
+	_, ids := k.claim(wire.ClaimRequest{})
 	require.Equal(t, []uint64{1, 3}, ids, "it was removed before the consumer began")
 	_, err := k.SeekConsumer(t.Context(), "c", 1)
 	require.NoError(t, err)
-	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
+	_, err = k.Claim(t.Context(), "c", wire.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 }
 
@@ -143,7 +144,7 @@ func TestAMemberDoesNotWaitForAnotherOnesRead(t *testing.T) {
 	reached, err := k.scan(ctx, c, k.Store.RemovedEvents(), 3, 3, func(*oncelog.Delivery) bool { return true })
 	require.NoError(t, err)
 	require.Equal(t, uint64(3), reached)
-	got, err := k.Claim(ctx, "c", oncelog.ClaimRequest{Member: "m"})
+	got, err := k.Claim(ctx, "c", wire.ClaimRequest{Member: "m"})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 2)
 }

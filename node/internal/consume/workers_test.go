@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/sleep"
 )
 
@@ -67,7 +68,7 @@ func TestABusyWorkerHoldsAboutASecondOfWork(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		tm := newTeam(t, oncelog.ConsumerSettings{}, 4000, 1, 3*ms)
 		var claimed atomic.Int64
-		tm.onClaim = func(_ *teamWorker, c oncelog.Claimed) { claimed.Add(int64(len(c.Events))) }
+		tm.onClaim = func(_ *teamWorker, c wire.Claimed) { claimed.Add(int64(len(c.Events))) }
 		var jobs starts
 		w := tm.start(jobs.taking(always(200 * ms)))
 		time.Sleep(20 * time.Second)
@@ -144,7 +145,7 @@ func TestBatchSizeKeepsAClaimUntilItIsDone(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		tm := newTeam(t, oncelog.ConsumerSettings{}, 20, 1, 3*ms)
 		var claims atomic.Int64
-		tm.onClaim = func(*teamWorker, oncelog.Claimed) { claims.Add(1) }
+		tm.onClaim = func(*teamWorker, wire.Claimed) { claims.Add(1) }
 		var jobs starts
 		tm.start(jobs.taking(always(300*ms)), client.Concurrency(1), client.BatchSize(20))
 		time.Sleep(7 * time.Second)
@@ -315,7 +316,7 @@ func TestALaneThatWaitsAtAGapHidesNoUnfinishedJob(t *testing.T) {
 				tm.trim("a")
 				tm.trim("b")
 				time.Sleep(3 * time.Minute)
-				_, err := tm.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "next"})
+				_, err := tm.Claim(t.Context(), "c", wire.ClaimRequest{Member: "next"})
 				require.ErrorIs(t, err, oncelog.ErrTrimmed)
 			})
 		})

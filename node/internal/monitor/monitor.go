@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/health"
 	"github.com/oncelog/oncelog/node/internal/membership"
 )
 
@@ -138,7 +139,7 @@ func (m *Monitor) look(ctx context.Context) time.Duration {
 	if m.Stuck != nil {
 		f.Consumers = m.Stuck()
 	}
-	f.Cluster.Health = oncelog.HealthOf(f)
+	f.Cluster.Health = health.Of(f)
 	m.tell(changes)
 	m.publish(f, began, answers, changes)
 
@@ -315,16 +316,16 @@ func (m *Monitor) View(ctx context.Context) (oncelog.Cluster, error) {
 	m.mu.Lock()
 	f, answers := *m.frame, m.answers
 	m.mu.Unlock()
-	health := f.Cluster.Health
+	summary := f.Cluster.Health
 	f.Cluster = m.Cluster(f.At, answers)
 	if f.Cluster.Leader != "" {
 		if f.Stats.Unique == 0 {
 			// The first events may have arrived since the last frame.
 			f.Stats, f.TopicCount = m.Stats()
 		}
-		health = oncelog.HealthOf(&f)
+		summary = health.Of(&f)
 	}
-	f.Cluster.Health = health
+	f.Cluster.Health = summary
 	return f.Cluster, nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/internal/consume"
 	"github.com/oncelog/oncelog/node/internal/membership"
@@ -178,12 +179,12 @@ func (n *agingNode) event(topic string) *oncelog.Event {
 // consume processes all new events.
 func (n *agingNode) consume() {
 	for {
-		claimed, err := n.keeper.Claim(n.t.Context(), "billing", oncelog.ClaimRequest{Member: "m", Limit: 1000})
+		claimed, err := n.keeper.Claim(n.t.Context(), "billing", wire.ClaimRequest{Member: "m", Limit: 1000})
 		require.NoError(n.t, err)
 		if len(claimed.Events) == 0 {
 			return
 		}
-		_, err = n.keeper.Ack(n.t.Context(), "billing", oncelog.Ack{Claim: claimed.Claim, Through: claimed.Through, Release: true})
+		_, err = n.keeper.Ack(n.t.Context(), "billing", wire.Ack{Claim: claimed.Claim, Through: claimed.Through, Release: true})
 		require.NoError(n.t, err)
 	}
 }

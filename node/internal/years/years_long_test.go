@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/aggregate"
 )
@@ -106,7 +107,7 @@ func (n *agingNode) measure(sums map[string]work) {
 	require.NoError(n.t, err)
 	n.restart()
 	count("a new consumer's first claim", func() {
-		claimed, err := n.keeper.Claim(n.t.Context(), "new", oncelog.ClaimRequest{Member: "m", Limit: pageEvents})
+		claimed, err := n.keeper.Claim(n.t.Context(), "new", wire.ClaimRequest{Member: "m", Limit: pageEvents})
 		require.NoError(n.t, err)
 		require.Len(n.t, claimed.Events, pageEvents)
 	})

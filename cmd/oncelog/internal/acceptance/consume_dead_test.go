@@ -60,7 +60,7 @@ func (d *deadLetters) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var request ack
 		err = json.Unmarshal(body, &request)
 		d.settle(request)
-		text, _ = wire.AppendAcked(nil, &oncelog.Acked{Claim: d.claim, Lease: time.Minute})
+		text, _ = wire.AppendAcked(nil, &wire.Acked{Claim: d.claim, Lease: time.Minute})
 	default:
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusNotFound)
@@ -76,12 +76,12 @@ func (d *deadLetters) settle(a ack) {
 	d.left = slices.DeleteFunc(d.left, func(id uint64) bool { return id == a.Through || slices.Contains(a.Events, id) })
 }
 
-func (d *deadLetters) next() *oncelog.Claimed {
+func (d *deadLetters) next() *wire.Claimed {
 	if len(d.waiting) == 0 {
-		return new(oncelog.Claimed)
+		return new(wire.Claimed)
 	}
 	d.claim++
-	c := &oncelog.Claimed{Claim: d.claim, Lease: time.Minute, Through: d.waiting[0]}
+	c := &wire.Claimed{Claim: d.claim, Lease: time.Minute, Through: d.waiting[0]}
 	e := clitest.Delivery()
 	e.ID, e.Attempt, d.waiting = d.waiting[0], 6, d.waiting[1:]
 	c.Events = append(c.Events, e)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/health"
 )
 
 // InMemory is a transport that calls a handler. Unlike a connection, it works in virtual time.
@@ -51,6 +52,6 @@ func WoundedCluster() *oncelog.Cluster {
 		{Name: "n3", Role: oncelog.Leader, Status: oncelog.Alive, Level: true, HTTPAddr: "127.0.0.1:8082", AppliedIndex: 53_926, SeenAt: now},
 		{Name: "n4", Role: oncelog.Nonvoter, Status: oncelog.Alive, HTTPAddr: "127.0.0.1:8083", AppliedIndex: 7, SeenAt: now},
 	}}
-	view.Health = oncelog.HealthOf(&oncelog.Frame{At: now, Cluster: *view})
+	view.Health = health.Of(&oncelog.Frame{At: now, Cluster: *view})
 	return view
 }

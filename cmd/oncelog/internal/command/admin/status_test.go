@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/health"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m) }
@@ -71,7 +72,7 @@ func TestStatusShowsCopiesAndDisks(t *testing.T) {
 	joiner.StoreBytes, joiner.DiskFree = 1, 50<<30
 	show := func(c oncelog.CopyStatus) string {
 		joiner.Copy = &c
-		view.Health = oncelog.HealthOf(&oncelog.Frame{At: leader.SeenAt, Cluster: *view, Stats: oncelog.Stats{Unique: 1}})
+		view.Health = health.Of(&oncelog.Frame{At: leader.SeenAt, Cluster: *view, Stats: oncelog.Stats{Unique: 1}})
 		var out strings.Builder
 		require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, view))
 		return strings.Join(strings.Fields(out.String()), " ")

@@ -210,7 +210,7 @@ func printClaims(c *console.Console, s *oncelog.Consumer) {
 // lanes, and the lease that ends first.
 func claimsByWorker(claims []oncelog.ConsumerClaim) (joined []oncelog.ConsumerClaim) {
 	for _, claim := range claims {
-		claim.Member = oncelog.WorkerOf(claim.Member)
+		claim.Member = wire.WorkerOf(claim.Member)
 		i := slices.IndexFunc(joined, func(c oncelog.ConsumerClaim) bool { return c.Member == claim.Member })
 		if i < 0 {
 			joined = append(joined, claim)

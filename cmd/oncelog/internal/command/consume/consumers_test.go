@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // newConsole returns a console without a terminal, and its standard output.
@@ -65,7 +66,7 @@ func TestAWorkerWithSeveralClaimsHasOneRow(t *testing.T) {
 	printClaims(c, &oncelog.Consumer{Claims: []oncelog.ConsumerClaim{
 		{Claim: 7, Member: "host", Lanes: []int{0}, Through: 90, Left: 12 * time.Second},
 		{Claim: 8, Member: "host+2", Lanes: []int{1}, Through: 70, Left: 20 * time.Second},
-		{Claim: 9, Member: oncelog.MemberOf("host", 2), Lanes: []int{2, 3}, Through: 80, Left: 30 * time.Second},
+		{Claim: 9, Member: wire.MemberOf("host", 2), Lanes: []int{2, 3}, Through: 80, Left: 30 * time.Second},
 	}})
 	require.Regexp(t, `worker\n *9 +3 +90 +12s +host\n *8 +1 +70 +20s +host\+2\n$`, out.String())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m) }
@@ -28,7 +29,7 @@ func TestNotesOnTotals(t *testing.T) {
 		Skipped: []oncelog.Skipped{{Field: "plan", Count: 2, FirstID: 40061}}, Removed: 1200, Erased: 1,
 	}))
 	require.Equal(t, "retention has removed 1,200 events of these topics; totals may lack them",
-		cli.WarningText(oncelog.RemovedWarning(1200)))
+		cli.WarningText(wire.RemovedWarning(1200)))
 }
 
 func TestCSVOfEventsSaysWhatItLacks(t *testing.T) {

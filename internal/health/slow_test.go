@@ -1,4 +1,4 @@
-package oncelog_test
+package health_test
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/health"
 )
 
 func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
@@ -85,7 +86,7 @@ func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
 			f.Cluster.Nodes = append(f.Cluster.Nodes, oncelog.Member{Name: name, SeenAt: now, Level: true})
 		}
 		test.change(&f.Cluster)
-		h := oncelog.HealthOf(&f)
+		h := health.Of(&f)
 		require.Equal(t, test.tone, h.Tone, name)
 		require.Equal(t, test.text, h.Text, name)
 		require.Contains(t, h.Advice, test.advice, name)
@@ -99,7 +100,7 @@ func TestHealthSuspectsTheMTUIfOnlyGossipReachesANode(t *testing.T) {
 	f := oncelog.Frame{At: now, Cluster: oncelog.Cluster{Voters: 2, Nodes: []oncelog.Member{
 		{Name: "n1", Status: oncelog.Alive, SeenAt: now}, {Name: "n2", Status: oncelog.Alive},
 	}}}
-	require.NotContains(t, oncelog.HealthOf(&f).Advice, "MTU", "this node has just started")
+	require.NotContains(t, health.Of(&f).Advice, "MTU", "this node has just started")
 	f.Stats.Uptime = time.Hour
-	require.Contains(t, oncelog.HealthOf(&f).Advice, "Gossip still reaches n2, so check the Raft port and the MTU first.")
+	require.Contains(t, health.Of(&f).Advice, "Gossip still reaches n2, so check the Raft port and the MTU first.")
 }

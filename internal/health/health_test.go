@@ -1,4 +1,4 @@
-package oncelog_test
+package health_test
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/health"
 )
 
 func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
@@ -323,7 +324,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 		if test.change != nil {
 			test.change(&f)
 		}
-		require.Equal(t, oncelog.Health{Tone: test.tone, Text: test.text, Advice: test.hints}, oncelog.HealthOf(&f), test.name)
+		require.Equal(t, oncelog.Health{Tone: test.tone, Text: test.text, Advice: test.hints}, health.Of(&f), test.name)
 	}
 }
 
@@ -333,5 +334,5 @@ func TestHealthNamesTheDayOfAnEarlierResponse(t *testing.T) {
 	f := oncelog.Frame{At: now, Cluster: oncelog.Cluster{Leader: "n1", Voters: 3, Nodes: []oncelog.Member{
 		{Name: "n1", SeenAt: now, Level: true}, {Name: "n2", SeenAt: now, Level: true}, {Name: "n3", SeenAt: now.AddDate(0, 0, -12)},
 	}}}
-	require.Contains(t, oncelog.HealthOf(&f).Advice, "n3 last responded at 14:33:00 on 2026-12-05.")
+	require.Contains(t, health.Of(&f).Advice, "n3 last responded at 14:33:00 on 2026-12-05.")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/security"
 )
 
@@ -114,7 +115,7 @@ func (o Options) checkDirs(dir string) error {
 	var cluster uuid.UUID
 	for i := range o.all() {
 		path := filepath.Join(dir, nodeName(i))
-		name, id, err := node.Identify(path)
+		name, id, err := datadir.Identify(path)
 		switch {
 		case err != nil:
 			return err

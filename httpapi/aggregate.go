@@ -8,14 +8,6 @@ import (
 	"github.com/oncelog/oncelog/internal/pin"
 )
 
-// Aggregate returns what GET /aggregate would, for a program that runs the server itself. Only ctx
-// limits the scan.
-func (s *Server) Aggregate(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
-	log := scannedLog{s, a.Allowed}
-	limitToGrant(ctx, &a.Query)
-	return pin.Aggregate(ctx, log, a, c)
-}
-
 // scan computes the totals of the topics that the grant in ctx allows.
 func (s *Server) scan(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency, use pin.UseTotals) error {
 	log := scannedLog{s, a.Allowed}

@@ -209,7 +209,7 @@ func TestMissingColumnsReachTheClientWithoutAWarning(t *testing.T) {
 	})
 }
 
-// The client and the server's own method return the same totals and the same errors.
+// The client returns the totals and the errors that the server has computed.
 func TestTotalsInGo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

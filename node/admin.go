@@ -19,11 +19,11 @@ import (
 
 // Cluster returns the members of the cluster as this node knows them, and the progress that each
 // member last reported. This node asks all members once a second. Cluster needs no quorum.
-func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
-	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
+func (s service) Cluster(ctx context.Context) (oncelog.Cluster, error) {
+	if err := s.checkOpen(oncelog.ErrUnavailable); err != nil {
 		return oncelog.Cluster{}, err
 	}
-	return n.monitor.View(ctx)
+	return s.monitor.View(ctx)
 }
 
 // clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
@@ -41,11 +41,11 @@ func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answ
 
 // Watch returns this node's history of the last 15 minutes, followed by one frame per second until
 // ctx ends.
-func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Frame]) {
-	past, frames := n.monitor.Watch(ctx)
+func (s service) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Frame]) {
+	past, frames := s.monitor.Watch(ctx)
 	return past, func(yield func(oncelog.Frame) bool) {
 		for f := range frames {
-			f.Consumers, f.ConsumerCount = n.consumers.FurthestBehind(ctx, shownConsumers)
+			f.Consumers, f.ConsumerCount = s.consumers.FurthestBehind(ctx, shownConsumers)
 			if !yield(f) {
 				return
 			}
@@ -83,34 +83,34 @@ func (n *Node) Ready(ctx context.Context) error {
 // TransferLeadership hands leadership to the node named to, or to any other node if to is "". It
 // returns the new leader's name. A node that is named keeps leading even if it's slow, unless it
 // becomes much slower.
-func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error) {
-	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
+func (s service) TransferLeadership(ctx context.Context, to string) (string, error) {
+	if err := s.checkOpen(oncelog.ErrUnavailable); err != nil {
 		return "", err
 	}
 	target := uuid.Nil
 	if to != "" {
 		var err error
-		if target, err = n.cluster.IDOf(to); err != nil {
+		if target, err = s.cluster.IDOf(to); err != nil {
 			return "", err
 		}
 	}
-	leader, known, _ := n.group.Leader()
+	leader, known, _ := s.group.Leader()
 	if !known {
 		return "", fmt.Errorf("%w: no leader is known", oncelog.ErrUnavailable)
 	}
 	if target != uuid.Nil {
-		n.pace.Name(ctx, target)
+		s.pace.Name(ctx, target)
 	}
 	if leader == target {
 		return to, nil
 	}
-	if err := n.cluster.TransferFrom(ctx, leader, target); err != nil {
+	if err := s.cluster.TransferFrom(ctx, leader, target); err != nil {
 		return "", err
 	}
 	for {
-		next, known, moved := n.group.Leader()
+		next, known, moved := s.group.Leader()
 		if known && next != leader {
-			return n.cluster.NameOf(next), nil
+			return s.cluster.NameOf(next), nil
 		}
 		select {
 		case <-moved:
@@ -122,29 +122,29 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error
 }
 
 // Retention returns the retention rules, ordered by topic.
-func (n *Node) Retention(ctx context.Context) ([]oncelog.RetentionRule, error) {
-	return n.retention.All(ctx)
+func (s service) Retention(ctx context.Context) ([]oncelog.RetentionRule, error) {
+	return s.retention.All(ctx)
 }
 
 // RetentionCutoff returns the position of the first event that a rule with this [oncelog.RetentionRule.MaxAge] would
 // keep now. Events don't age while the cluster has no leader, so their ProcessedAt can't tell that.
-func (n *Node) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
-	return n.retention.Cutoff(ctx, age)
+func (s service) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
+	return s.retention.Cutoff(ctx, age)
 }
 
 // SetRetention sets the rule for a topic. Within seconds, all nodes remove the events that exceed
 // it, oldest first. The error is an [oncelog.ErrInvalid] if the rule has no limit, and an
 // [oncelog.ErrRefused] if there are already 1,000 rules.
-func (n *Node) SetRetention(ctx context.Context, rule oncelog.RetentionRule) error {
-	return n.retention.Set(ctx, rule)
+func (s service) SetRetention(ctx context.Context, rule oncelog.RetentionRule) error {
+	return s.retention.Set(ctx, rule)
 }
 
 // RemoveRetention removes the rule for a topic. Events that the rule removed don't come back. The
 // error is an [oncelog.ErrNotFound] if the rule doesn't exist.
-func (n *Node) RemoveRetention(ctx context.Context, topic string) error {
-	ctx, cancel := n.withTimeout(ctx)
+func (s service) RemoveRetention(ctx context.Context, topic string) error {
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	return n.retention.Remove(ctx, topic)
+	return s.retention.Remove(ctx, topic)
 }
 
 // Backup returns a backup of the whole log as one stream, and its exact size in bytes. Package
@@ -152,23 +152,23 @@ func (n *Node) RemoveRetention(ctx context.Context, topic string) error {
 // acknowledged before the call, and nothing of the events that were erased before it. If the store
 // isn't purged in time, the error is an [oncelog.ErrUnavailable]. The caller must close the stream;
 // until then, files that the store no longer needs still use disk space.
-func (n *Node) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
-	if n.config.TestClock != nil { // a restored cluster would keep the made-up time
+func (s service) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+	if s.config.TestClock != nil { // a restored cluster would keep the made-up time
 		return nil, 0, fmt.Errorf("%w: a node with a test clock has no backups; export its events instead", oncelog.ErrRefused)
 	}
-	if err := n.prepare(ctx, c); err != nil {
+	if err := s.prepare(ctx, c); err != nil {
 		return nil, 0, err
 	}
 	erasure := uint64(0)
 	if c != oncelog.Stale {
-		erasure = n.group.FSM.Erasures().Index
+		erasure = s.group.FSM.Erasures().Index
 	}
-	ctx, cancel := n.withTimeout(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	if err := n.eraser.AwaitStore(ctx, erasure); err != nil {
+	if err := s.eraser.AwaitStore(ctx, erasure); err != nil {
 		return nil, 0, err
 	}
-	b, err := n.newBackup()
+	b, err := s.newBackup()
 	if err != nil {
 		return nil, 0, err
 	}

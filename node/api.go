@@ -21,13 +21,12 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		n.config.Logger.Warn("few open files are allowed, and so few connections: raise LimitNOFILE or ulimit -n",
 			"files", files, "connections", most)
 	}
-	log := service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}
 	var testClock httpapi.TestClock
 	if n.config.TestClock != nil {
 		testClock = n.config.TestClock
 	}
 	return httpapi.New(httpapi.Config{
-		Log:            log,
+		Log:            n.service(),
 		Consumers:      n.consumers,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,
@@ -89,10 +88,15 @@ func (c Config) apiNames() []string {
 }
 
 // service is the node as the API's backend. The API has already validated the events it passes
-// on, so service doesn't validate them again.
-type service struct {
-	*Node
-	*follow.Waiter
+// on, so service doesn't validate them again. Programs reach its methods through [Node.Client].
+type service struct{ *Node }
+
+func (n *Node) service() service { return service{n} }
+
+// Await implements [httpapi.Reader].
+func (s service) Await(ctx context.Context, q oncelog.Query, after uint64) (last uint64, err error) {
+	waiter := follow.Waiter{Store: s.group.Store, Raft: s.group.Raft}
+	return waiter.Await(ctx, q, after)
 }
 
 // Admit implements [httpapi.Publisher]. It returns the error that admit would return for size bytes

@@ -19,7 +19,7 @@ func awaitStatus(t *testing.T, n *Node, holds func(oncelog.Cluster) bool) (view 
 	t.Helper()
 	testenv.Eventually(t, func() bool {
 		var err error
-		view, err = n.Cluster(t.Context())
+		view, err = n.service().Cluster(t.Context())
 		return err == nil && holds(view)
 	}, time.Minute, 50*time.Millisecond, "the status is ", &view)
 	return view

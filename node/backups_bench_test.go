@@ -79,7 +79,7 @@ func BenchmarkReadBack(b *testing.B) {
 					for i := range batch {
 						batch[i] = someEvent(strconv.FormatInt(sent.Add(1), 10))
 					}
-					if _, err := n.PublishBatch(b.Context(), batch); err != nil {
+					if _, err := n.service().PublishBatch(b.Context(), batch); err != nil {
 						b.Error(err)
 					}
 				}

@@ -127,7 +127,7 @@ func TestARestoreAsksAfterAnUnfence(t *testing.T) {
 		liveOnce(t, undone, "only in the restored log")
 
 		old = startFenced(t, c)
-		_, err := old.Unfence(t.Context(), false)
+		_, err := old.service().Unfence(t.Context(), false)
 		require.NoError(t, err)
 		awaitReady(t, old)
 		awaitCopied(t, old)

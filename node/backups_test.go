@@ -44,7 +44,7 @@ func startAlone(t *testing.T, c Config) *Node {
 func awaitBackup(t *testing.T, n *Node, holds func(*oncelog.BackupStatus) bool) (b oncelog.BackupStatus) {
 	t.Helper()
 	testenv.Eventually(t, func() bool {
-		view, err := n.Cluster(t.Context())
+		view, err := n.service().Cluster(t.Context())
 		if err != nil || view.Backup == nil {
 			return false
 		}
@@ -119,7 +119,7 @@ func TestAllNodesKeepWhatIsNotCopied(t *testing.T) {
 
 		to.isBroken.Store(true)
 		_, id := publishPassword(t, nodes[0].Node)
-		_, err := nodes[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+		_, err := nodes[0].service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 		require.NoError(t, err)
 		all.publish(2)
 		all.await("only the backups need the entries", func(n *restartable) bool {

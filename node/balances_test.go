@@ -142,7 +142,7 @@ func (c caller) makeMistakesWithGrants() {
 	c.want("POST /publish/batch", batchJSON(days...), 422, `[{"pointer":"/256/payload"`, "256 allowances")
 	c.want("GET /meters/wallet", "", 200, `"skipped":[]`)
 
-	receipts, err := service{Node: c.n}.PublishWebhook(c.t.Context(), []oncelog.Event{grantEvent("hook", -1, march)})
+	receipts, err := c.n.service().PublishWebhook(c.t.Context(), []oncelog.Event{grantEvent("hook", -1, march)})
 	require.NoError(c.t, err)
 	c.want("GET /meters/wallet", "", 200, fmt.Sprintf(`"skipped":[{"field":"grants","count":1,"first_id":%d}]`, receipts[0].ID))
 	c.want("GET /metrics", "", 200, `oncelog_meter_skipped_grants_total{meter="wallet"} 1`)
@@ -185,9 +185,9 @@ func TestABalanceOutlivesItsEventsAndItsCluster(t *testing.T) {
 	}}}, before.Rows[0].Balance)
 
 	n := restoredFrom(t, old, log)
-	_, err = n.PublishBatch(ctx, events) // all are duplicates
+	_, err = n.service().PublishBatch(ctx, events) // all are duplicates
 	require.NoError(t, err)
-	after, err := n.MeterTotals(ctx, "wallet", q, oncelog.Linearizable)
+	after, err := n.local().MeterTotals(ctx, "wallet", q, oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, before.Rows, after.Rows)
 }
@@ -195,9 +195,9 @@ func TestABalanceOutlivesItsEventsAndItsCluster(t *testing.T) {
 // useBalance adds credit, an archived allowance and a current one to a fixture.
 func useBalance(t *testing.T, n *Node, name string) {
 	t.Helper()
-	_, _, err := n.CreateMeter(t.Context(), walletMeter)
+	_, _, err := n.service().CreateMeter(t.Context(), walletMeter)
 	require.NoError(t, err)
-	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
+	_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{
 		grantEvent(name+" 1", 15, march), grantEvent(name+" 2", 50, forever), grantEvent(name+" 3", 1, `"expires":"9999-01-01T00:00:00Z"`),
 	})
 	require.NoError(t, err)

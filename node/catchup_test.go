@@ -113,7 +113,7 @@ func TestANodeGetsOnlyWhatItHasMissed(t *testing.T) {
 
 		leader, others := leaderOf(t, a.present)
 		handOver(t, leader.Node, others[0].c.Name)
-		_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "")
+		_, err := leader.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "")
 		require.NoError(t, err)
 		awaitPending(t, leader.Node, "n3")
 
@@ -151,7 +151,7 @@ func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 
 			// An erasure doesn't wait an hour for a node that needs a copy anyway.
 			_, id := publishPassword(t, a.present[0].Node)
-			_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+			_, err := a.present[0].service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 			require.NoError(t, err)
 			awaitPending(t, a.present[0].Node, "n3")
 			require.Positive(t, a.end())
@@ -181,7 +181,7 @@ func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
 			_, id := publishPassword(t, a.present[0].Node)
 			a.publish(2)
 			a.awaitStatus(catchesUp(oncelog.FromLog))
-			_, err := a.present[0].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+			_, err := a.present[0].service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 			require.NoError(t, err)
 			awaitPending(t, a.present[0].Node, "n3")
 			require.False(t, hasPassword(t, a.present[0].c.DataDir) || hasPassword(t, a.present[1].c.DataDir))

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"net"
 	"path/filepath"
-	"slices"
-	"syscall"
 
 	"github.com/google/uuid"
 
@@ -20,20 +16,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// Identify returns the name and cluster of the stopped node whose data is in dir. The name is "" if
-// dir contains no node. The error is an [ErrDirectoryInUse] if the node is running. Identify
-// changes nothing, so a program can inspect a directory before it starts a node.
-func Identify(dir string) (name string, cluster uuid.UUID, err error) {
-	own, lock, err := datadir.OpenStopped(dir)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return "", uuid.Nil, nil
-	}
-	if err != nil {
-		return "", uuid.Nil, err
-	}
-	return own.Name, own.ClusterID, datadir.Release(lock)
-}
-
 // CheckConfig returns the [ErrConfig] that [New] would return for a configuration, or nil.
 func CheckConfig(c Config) error {
 	if err := c.checkTestClock(); err != nil {
@@ -42,39 +24,23 @@ func CheckConfig(c Config) error {
 	return c.withDefaults().validate()
 }
 
-// CheckDirectory returns an error if no node can start in dir, for example because its node has
-// left the cluster. It changes nothing. Use [Identify] to find out which node owns the directory
-// and whether it is running.
-func CheckDirectory(dir string) error { return withAdvice(datadir.Check(dir, "", "")) }
-
 // CheckDirectory returns an error if the configured node can't start in its data directory. It
 // changes nothing. The error is an [ErrDirectoryInUse] if the node is running.
 func (c Config) CheckDirectory() error {
 	if err := datadir.Check(c.DataDir, c.Name, c.ClusterName); err != nil {
 		return withAdvice(err)
 	}
-	_, cluster, err := Identify(c.DataDir)
+	_, cluster, err := datadir.Identify(c.DataDir)
 	if err != nil {
 		return err
 	}
 	return checkParts(c.DataDir, cluster)
 }
 
-// ListensAt reports whether the node running in dir listens at addr, a host:port. It returns true
-// if the node's version doesn't record its addresses.
-func ListensAt(dir, addr string) bool {
-	all := datadir.Announced(dir)
-	wanted, err := net.ResolveTCPAddr("tcp", addr)
-	return len(all) == 0 || err == nil && slices.ContainsFunc(all, func(own string) bool {
-		bound, err := net.ResolveTCPAddr("tcp", own)
-		return err == nil && bound.Port == wanted.Port && (bound.IP.Equal(wanted.IP) || bound.IP.IsUnspecified())
-	})
-}
-
 // checkFree returns an error if another program is using the data directory or a port. Opening the
 // node's parts would fail too, but only after the node has written to its directory.
 func (c Config) checkFree() error {
-	if _, _, err := Identify(c.DataDir); errors.Is(err, ErrDirectoryInUse) {
+	if _, _, err := datadir.Identify(c.DataDir); errors.Is(err, ErrDirectoryInUse) {
 		return err
 	}
 	if c.Network != nil {

@@ -65,7 +65,7 @@ func (s *skewed) mislead(wrong *restartable, off time.Duration) {
 	}
 	for _, n := range s.nodes {
 		testenv.Eventually(s.t, func() bool {
-			view, err := n.Cluster(s.t.Context())
+			view, err := n.service().Cluster(s.t.Context())
 			require.NoError(s.t, err)
 			isStale := func(m oncelog.Member) bool { return m.Clock.Sub(s.clocks[m.Name].now()).Abs() > time.Hour }
 			return !slices.ContainsFunc(view.Nodes, isStale) && n.clock.Estimate().IsSure() &&
@@ -80,7 +80,7 @@ func (s *skewed) expireKeysUpTo(horizon time.Time) {
 	for i := range events {
 		events[i] = usageAt(horizon, s.id(), "acme", 0)
 	}
-	_, err := s.nodes[0].PublishBatch(s.t.Context(), events)
+	_, err := s.nodes[0].service().PublishBatch(s.t.Context(), events)
 	require.NoError(s.t, err)
 	leader, _ := leaderOf(s.t, s.nodes)
 	testenv.Eventually(s.t, func() bool { // each round is an hour later
@@ -293,7 +293,7 @@ func (s *skewed) wantUndatedAccepted(n *restartable) {
 	for _, way := range s.undatedWays() {
 		s.wantAccepted(n, []attempt{way})
 		last := oncelog.Query{Order: oncelog.ByIDDescending, Limit: 1}
-		for r, err := range n.Events(s.t.Context(), last, oncelog.Linearizable) {
+		for r, err := range n.service().Events(s.t.Context(), last, oncelog.Linearizable) {
 			require.NoError(s.t, err)
 			assert.WithinDuration(s.t, s.right.now(), r.Timestamp, time.Hour, way.request)
 		}

@@ -42,7 +42,7 @@ func TestClocksThatAreOffMoveNothing(t *testing.T) {
 		requireCounters(t, nodes, store.Counters{Received: 2*rounds*batch - batch, Unique: rounds * batch, Duplicates: rounds*batch - batch})
 		for _, n := range nodes {
 			at, id, held := time.Time{}, uint64(0), 0
-			for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+			for r, err := range n.service().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
 				require.NoError(t, err)
 				id++
 				require.Equal(t, id, r.ID)
@@ -72,7 +72,7 @@ func TestNewEventsAreNotOld(t *testing.T) {
 			r, err := nodes[0].Publish(t.Context(), someEvent(fmt.Sprint(next)))
 			require.NoError(t, err)
 			next = r.ID
-			for e, err := range nodes[0].Events(t.Context(), oncelog.Query{After: next - 1}, oncelog.Linearizable) {
+			for e, err := range nodes[0].service().Events(t.Context(), oncelog.Query{After: next - 1}, oncelog.Linearizable) {
 				require.NoError(t, err)
 				return e.ProcessedAt.After(began.Add(-time.Minute))
 			}
@@ -115,7 +115,7 @@ func TestACorrectedClockMakesNoEventOld(t *testing.T) {
 	clock.Store(0)
 	require.NoError(t, n.retention.Work(t.Context()))
 	found := 0
-	for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+	for r, err := range n.service().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		require.Greater(t, time.Since(r.ProcessedAt), 23*time.Hour)
 		found++

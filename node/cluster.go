@@ -40,5 +40,5 @@ func (d delegate) AskMembers(ctx context.Context) map[uuid.UUID]membership.Statu
 
 func (d delegate) AwaitMembers(ctx context.Context) []string {
 	applied := func() uint64 { return d.n.group.Store.Applied().Index }
-	return part.AwaitMembers(ctx, d, applied, d.n.Cluster)
+	return part.AwaitMembers(ctx, d, applied, d.n.service().Cluster)
 }

@@ -49,7 +49,7 @@ func TestAnErasureReachesTheColumnsOfEveryNode(t *testing.T) {
 				}
 
 				require.NoError(t, down.Close())
-				_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+				_, err := leader.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 				require.NoError(t, err)
 				down.c.Columns = columns
 				down.restart()
@@ -66,7 +66,7 @@ func TestAnErasureReachesTheColumnsOfEveryNode(t *testing.T) {
 						awaitColumns(t, n.Node, id+6, 0)
 					}
 					require.False(t, hasPassword(t, n.c.DataDir), "the new files of %s", n.c.Name)
-					totals, err := n.Aggregate(t.Context(), oncelog.Aggregation{By: []string{"password"}}, oncelog.Linearizable)
+					totals, err := n.local().Aggregate(t.Context(), oncelog.Aggregation{By: []string{"password"}}, oncelog.Linearizable)
 					require.NoError(t, err)
 					require.Equal(t, []oncelog.Row{{By: []oncelog.Value{{Null: true}}, Count: 6}}, totals.Rows)
 					require.Equal(t, uint64(1), totals.Erased)
@@ -88,7 +88,7 @@ func TestTheStatusAndTheMetricsShowTheColumns(t *testing.T) {
 	n := start(t, c)
 	awaitReady(t, n)
 	awaitColumns(t, n, 0, 0)
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("c")})
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("c")})
 	require.NoError(t, err)
 	awaitColumns(t, n, 3, 0)
 	require.Eventually(t, func() bool { return slices.Equal(n.status().Columns.Absent, []string{"valeu"}) }, time.Minute, 20*time.Millisecond)

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/gossip"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/memory"
@@ -148,7 +148,7 @@ type Config struct {
 	// DisableBackupVerify keeps the leader from reading the segments back daily, and a full backup weekly.
 	DisableBackupVerify bool
 	// DiskReserve is a threshold for free disk space, in bytes. Below it, the node rejects events
-	// with an [oncelog.ErrDiskFull] and hands over leadership. [DiskRoom] returns the default.
+	// with an [oncelog.ErrDiskFull] and hands over leadership. The default is a quarter of the disk, at most 256 MiB.
 	DiskReserve int64
 	// MaxTopics bounds the number of topics. Events that would create more topics are rejected with
 	// an [oncelog.ErrInvalid]. Each topic uses about 600 bytes of memory on every node. Default
@@ -270,7 +270,7 @@ func (c Config) check() error {
 	if c.DataDir == "" {
 		return errors.New("data directory: is required")
 	}
-	if err := CheckName(c.Name); err != nil {
+	if err := datadir.CheckName(c.Name); err != nil {
 		return err
 	}
 	if c.AdvertiseHost != "" && !transport.Reachable(c.AdvertiseHost) {
@@ -291,7 +291,7 @@ func (c Config) check() error {
 		}
 	}
 	if c.ClusterName != "" {
-		if err := CheckName(c.ClusterName); err != nil {
+		if err := datadir.CheckName(c.ClusterName); err != nil {
 			return fmt.Errorf("%w: ClusterName: %w", ErrConfig, err)
 		}
 	}
@@ -374,38 +374,11 @@ func (c Config) isUnrelated() bool {
 		strings.HasSuffix(c.RaftAddr, ":0") && strings.HasSuffix(c.GossipAddr, ":0")
 }
 
-// CheckName returns an error if name isn't a valid node name.
-func CheckName(name string) error {
-	probe := oncelog.Event{Topic: name, EventID: "x", Source: "x", Timestamp: time.Unix(0, 0), Payload: []byte("{}")}
-	if err := probe.Validate(); err != nil || len(name) > maxNodeName {
-		return fmt.Errorf("name %q: must be 1 to %d bytes of UTF-8 without control characters", name, maxNodeName)
-	}
-	return nil
-}
-
 // MaxFounders is the highest valid BootstrapExpect.
 const MaxFounders = 7
 
-// reserveOf returns the default [Config.DiskReserve] for a disk of the given size in bytes.
-func reserveOf(disk uint64) uint64 { return min(disk/4, 256<<20) }
-
-// DiskRoom returns the free bytes on the disk that contains dir, and the default
-// [Config.DiskReserve] for that disk: a quarter of its size, at most 256 MiB.
-func DiskRoom(dir string) (free, reserve uint64, err error) {
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(dir, &disk); err != nil {
-		return 0, 0, fmt.Errorf("%s: the disk's room: %w", dir, err)
-	}
-	block := uint64(disk.Bsize)
-	return disk.Bavail * block, reserveOf(disk.Blocks * block), nil
-}
-
 // minQueueBytes is the space that a request of the maximum size may need.
 const minQueueBytes = oncelog.MaxBodyBytes + 2<<20
-
-// maxNodeName is the maximum length of a name. Gossip has only 512 bytes for everything it shares
-// about a node.
-const maxNodeName = 64
 
 // advertised returns the address that others use to reach a listener, given its configured and its
 // bound address.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/datadir"
 )
 
 func TestAnAddressInUseIsNamed(t *testing.T) {
@@ -62,16 +64,13 @@ func TestConfigNamesTheFieldAtFault(t *testing.T) {
 // A new volume of 200 MB has enough space. The node's reserve is a share of the volume's size.
 func TestASmallDiskHasASmallReserve(t *testing.T) {
 	t.Parallel()
-	for size, want := range map[uint64]uint64{200 << 20: 50 << 20, 1 << 30: 256 << 20, 1 << 40: 256 << 20} {
-		require.Equal(t, want, reserveOf(size))
-	}
-	free, reserve, err := DiskRoom(t.TempDir())
+	free, reserve, err := datadir.DiskRoom(t.TempDir())
 	require.NoError(t, err)
 	require.Positive(t, free)
 	require.Positive(t, reserve)
 	n := start(t, testNode(t, "n1"))
 	require.Equal(t, reserve, n.disk.Reserve)
-	_, _, err = DiskRoom("/no/such/directory")
+	_, _, err = datadir.DiskRoom("/no/such/directory")
 	require.ErrorContains(t, err, "/no/such/directory")
 }
 

@@ -27,7 +27,7 @@ func TestARetryInAnotherSpellingIsNoConflict(t *testing.T) {
 	nodes := startCluster(t)
 	for i := range 30 {
 		id, n := fmt.Sprint(i), nodes[i%len(nodes)]
-		receipts, err := n.PublishBatch(t.Context(), []oncelog.Event{eventWith(id, first), eventWith(id, respelled), eventWith(id, other)})
+		receipts, err := n.service().PublishBatch(t.Context(), []oncelog.Event{eventWith(id, first), eventWith(id, respelled), eventWith(id, other)})
 		require.NoError(t, err)
 		require.Equal(t, oncelog.Receipt{Key: receipts[0].Key, Status: oncelog.Duplicate, ID: receipts[0].ID}, receipts[1])
 		require.True(t, receipts[2].Conflict)
@@ -46,12 +46,12 @@ func TestAConflictWithARemovedEventStays(t *testing.T) {
 	awaitReady(t, n)
 	// Retention removes whole blocks, so a large event keeps the other two apart.
 	large := eventWith("large", fmt.Sprintf(`{"text":%q}`, bytesOf('x', 100<<10)))
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{eventWith("old", `{"n":1}`), large, eventWith("new", `{"n":2}`)})
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{eventWith("old", `{"n":1}`), large, eventWith("new", `{"n":2}`)})
 	require.NoError(t, err)
 	removeEvents(t, n, oncelog.RetentionRule{Topic: "order", MaxEvents: 1})
-	_, err = n.Event(t.Context(), 1)
+	_, err = n.local().Event(t.Context(), 1)
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
-	receipts, err := n.PublishBatch(t.Context(), []oncelog.Event{
+	receipts, err := n.service().PublishBatch(t.Context(), []oncelog.Event{
 		eventWith("old", `{"n":1}`), eventWith("old", `{"n":2}`), eventWith("old", `{"n":1.0}`), eventWith("new", `{"n":2.0}`),
 	})
 	require.NoError(t, err)
@@ -68,11 +68,11 @@ func TestConflictsAreReportedWithoutIDsOrPayloads(t *testing.T) {
 	n := start(t, config)
 	awaitReady(t, n)
 	c := caller{t, n}
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("first"), eventWith("alice", `{"name":"alice","n":1}`), eventWith("alice", `{"n":1,"name":"alice"}`),
 	})
 	require.NoError(t, err)
-	receipts, err := service{Node: n}.PublishWebhook(t.Context(), []oncelog.Event{eventWith("alice", `{"pending_webhooks":2}`)})
+	receipts, err := n.service().PublishWebhook(t.Context(), []oncelog.Event{eventWith("alice", `{"pending_webhooks":2}`)})
 	require.NoError(t, err)
 	require.True(t, receipts[0].Conflict)
 	require.Nil(t, n.status().Conflicts, "neither of these is a mistake")

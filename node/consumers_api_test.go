@@ -27,7 +27,7 @@ func request(t *testing.T, n *Node, method, path, body string) (int, string) {
 func TestConsumersAtEveryNode(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t)
-	_, err := nodes[0].PublishBatch(t.Context(), keyed(0, 20))
+	_, err := nodes[0].service().PublishBatch(t.Context(), keyed(0, 20))
 	require.NoError(t, err)
 	for i, step := range []struct {
 		method, path, body string

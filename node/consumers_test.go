@@ -30,7 +30,7 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
 		const events = 3000
-		_, err := nodes[0].PublishBatch(t.Context(), keyed(0, events))
+		_, err := nodes[0].service().PublishBatch(t.Context(), keyed(0, events))
 		require.NoError(t, err)
 		c, created, err := nodes[1].consumers.PutConsumer(t.Context(), "mailer", oncelog.ConsumerSettings{Key: "/payload/customer", Lanes: 8})
 		require.NoError(t, err)
@@ -81,14 +81,14 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 		}
 
 		// A caller that doesn't wait for the count gets it the next time.
-		_, err = nodes[0].PublishBatch(t.Context(), keyed(events, events+5))
+		_, err = nodes[0].service().PublishBatch(t.Context(), keyed(events, events+5))
 		require.NoError(t, err)
 		hurry, cancel := context.WithCancel(t.Context())
 		cancel()
 		for _, n := range nodes {
 			require.Eventually(t, func() bool { return n.consumers.Known(hurry)[0].Lag == 5 }, time.Minute, time.Millisecond)
 		}
-		_, frames := nodes[2].Watch(t.Context())
+		_, frames := nodes[2].service().Watch(t.Context())
 		for f := range frames {
 			require.Len(t, f.Consumers, 1)
 			require.Equal(t, 1, f.ConsumerCount)
@@ -102,7 +102,7 @@ func TestAcksOfAClaim(t *testing.T) {
 	n := start(t, testNode(t, "alone"))
 	awaitReady(t, n)
 	k := n.consumers
-	_, err := n.PublishBatch(t.Context(), keyed(0, 10))
+	_, err := n.service().PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
 	_, _, err = k.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, MaxAttempts: 2})
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	nodes := startCluster(t)
 	leader, others := leaderOf(t, nodes)
 	asked := others[0]
-	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
+	_, err := leader.service().PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
 	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortLease})
 	require.NoError(t, err)
@@ -239,7 +239,7 @@ func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
 		leader, others := leaderOf(t, nodes)
-		_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
+		_, err := leader.service().PublishBatch(t.Context(), keyed(0, 10))
 		require.NoError(t, err)
 		_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortLease})
 		require.NoError(t, err)
@@ -338,7 +338,7 @@ func TestNoLaneIsLeftBehind(t *testing.T) {
 	t.Parallel()
 	n := start(t, testNode(t, "alone"))
 	awaitReady(t, n)
-	_, err := n.PublishBatch(t.Context(), keyed(0, 20_000))
+	_, err := n.service().PublishBatch(t.Context(), keyed(0, 20_000))
 	require.NoError(t, err)
 	_, _, err = n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 8})
 	require.NoError(t, err)
@@ -362,7 +362,7 @@ func BenchmarkConsume(b *testing.B) {
 	nodes := benchCluster(b)
 	var next atomic.Int64
 	for range max(1, b.N/1000) {
-		_, err := nodes[0].PublishBatch(b.Context(), benchEvents(1000, &next))
+		_, err := nodes[0].service().PublishBatch(b.Context(), benchEvents(1000, &next))
 		require.NoError(b, err)
 	}
 	_, _, err := nodes[0].consumers.PutConsumer(b.Context(), "team", oncelog.ConsumerSettings{})
@@ -439,7 +439,7 @@ func TestLanesWithoutEventsGoOn(t *testing.T) {
 	_, _, err := n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Source: "rare"})
 	require.NoError(t, err)
 	for i := range 2 { // retention removes whole batches
-		_, err = n.PublishBatch(t.Context(), keyed(i*200, i*200+200))
+		_, err = n.service().PublishBatch(t.Context(), keyed(i*200, i*200+200))
 		require.NoError(t, err)
 	}
 	claim := func() wire.Claimed {

@@ -79,7 +79,7 @@ func (c *copying) interrupt() (resume func()) {
 }
 
 func (c *copying) erase() {
-	_, err := c.present[0].Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{c.password}}, "")
+	_, err := c.present[0].service().Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{c.password}}, "")
 	require.NoError(c.t, err)
 }
 

@@ -266,7 +266,7 @@ func (c *crashed) requireAll(t *testing.T, n *Node) {
 // check returns an error unless a node has exactly the acknowledged events.
 func (c *crashed) check(ctx context.Context, n *Node) error {
 	var found []oncelog.Receipt
-	for r, err := range n.Events(ctx, oncelog.Query{}, oncelog.Linearizable) {
+	for r, err := range n.service().Events(ctx, oncelog.Query{}, oncelog.Linearizable) {
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func TestADiskThatIsNearlyFull(t *testing.T) {
 		require.ErrorIs(t, leader.enqueue([]oncelog.Event{someEvent("here")}), oncelog.ErrDiskFull)
 		require.ErrorIs(t, leader.Ready(t.Context()), oncelog.ErrDiskFull)
 		require.NoError(t, publish(others[0], "there"), "the others serve")
-		stats, err := leader.Stats(t.Context(), oncelog.Linearizable)
+		stats, err := leader.service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err, "reads go on")
 		require.EqualValues(t, 2, stats.Unique)
 
@@ -94,7 +94,7 @@ func TestADiskThatIsNearlyFullEverywhere(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		require.Eventually(t, func() bool {
-			view, err := others[0].Cluster(ctx)
+			view, err := others[0].service().Cluster(ctx)
 			return err == nil && strings.HasSuffix(view.Health.Text, "the disks are nearly full, nothing can be stored.")
 		}, time.Minute, 10*time.Millisecond, "whoever looks is told")
 		_, err := others[0].tokens.Put(ctx, 1, []byte(`{"hash":"`+strings.Repeat("A", 43)+`="}`))

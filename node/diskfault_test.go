@@ -215,7 +215,7 @@ func TestADamagedTableIsFoundAndNamed(t *testing.T) {
 	n, err := New(c)
 	require.NoError(t, err)
 	want := bulky(0, 500)
-	_, err = n.PublishBatch(t.Context(), want)
+	_, err = n.service().PublishBatch(t.Context(), want)
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	var tables []string
@@ -249,7 +249,7 @@ func readAll(t *testing.T, c Config, want []oncelog.Event) error {
 		return err
 	}
 	i := 0
-	for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Stale) {
+	for r, err := range n.service().Events(t.Context(), oncelog.Query{}, oncelog.Stale) {
 		if err != nil {
 			return errors.Join(err, n.Close())
 		}

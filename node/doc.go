@@ -24,16 +24,6 @@
 //   - After a failed write or corrupted data, the node stops, and deletes nothing. It only repairs what
 //     needs no guess: a single flipped bit at the end of its Raft log, or entries that other nodes still have.
 //
-// Subpackages and their jobs:
-//   - ingest combines many small requests into a few large Raft entries.
-//   - consume serves durable consumers, aggregate computes totals, and retention removes old events.
-//   - consensus runs the Raft group, finds the leader and makes reads linearizable.
-//   - membership decides which nodes belong to the cluster and which can vote.
-//   - transport and rpc connect the nodes.
-//   - metrics exports Prometheus metrics.
-//   - raftlog and datadir keep the Raft log and the node's identity on disk.
-//   - package raftfsm detects duplicates and stores events.
-//
 // # Fixed buffers
 //
 // A node has at most 16 batches, or 2 MiB, on their way to the leader. It keeps the newest 4 MiB of

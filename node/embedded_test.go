@@ -205,22 +205,22 @@ func TestNothingWaitsForAClosedNode(t *testing.T) {
 		"WaitReady":          n.WaitReady(ctx),
 		"Ready":              n.Ready(ctx),
 		"Publish":            errorOf(n.Publish(ctx, limited)),
-		"Hold":               errorOf(n.Hold(ctx, oncelog.Hold{Event: limited, Holder: "h"})),
-		"Release":            n.Release(ctx, event.Key(), "h"),
-		"Event":              errorOf(n.Event(ctx, 1)),
-		"Stats":              errorOf(n.Stats(ctx, oncelog.Linearizable)),
-		"Aggregate":          errorOf(n.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)),
-		"Meters":             errorOf(n.Meters(ctx, oncelog.Linearizable)),
-		"ChangeMeter":        errorOf(n.ChangeMeter(ctx, "m", oncelog.MeterChange{})),
-		"RemoveMeter":        n.RemoveMeter(ctx, "m"),
-		"Schemas":            errorOf(n.Schemas(ctx)),
-		"Erasures":           errorOf(n.Erasures(ctx)),
-		"SetRetention":       n.SetRetention(ctx, oncelog.RetentionRule{Topic: "order", MaxEvents: 1}),
-		"Cluster":            errorOf(n.Cluster(ctx)),
-		"TransferLeadership": errorOf(n.TransferLeadership(ctx, "")),
+		"Hold":               errorOf(n.local().Hold(ctx, oncelog.Hold{Event: limited, Holder: "h"})),
+		"Release":            n.service().Release(ctx, event.Key(), "h"),
+		"Event":              errorOf(n.local().Event(ctx, 1)),
+		"Stats":              errorOf(n.service().Stats(ctx, oncelog.Linearizable)),
+		"Aggregate":          errorOf(n.local().Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)),
+		"Meters":             errorOf(n.service().Meters(ctx, oncelog.Linearizable)),
+		"ChangeMeter":        errorOf(n.local().ChangeMeter(ctx, "m", oncelog.MeterChange{})),
+		"RemoveMeter":        n.service().RemoveMeter(ctx, "m"),
+		"Schemas":            errorOf(n.service().Schemas(ctx)),
+		"Erasures":           errorOf(n.service().Erasures(ctx)),
+		"SetRetention":       n.service().SetRetention(ctx, oncelog.RetentionRule{Topic: "order", MaxEvents: 1}),
+		"Cluster":            errorOf(n.service().Cluster(ctx)),
+		"TransferLeadership": errorOf(n.service().TransferLeadership(ctx, "")),
 		"Leave":              errorOf(n.Leave(ctx, "alone", false)),
-		"Unfence":            errorOf(n.Unfence(ctx, false)),
-		"Dismiss":            errorOf(n.Dismiss(ctx, nil)),
+		"Unfence":            errorOf(n.service().Unfence(ctx, false)),
+		"Dismiss":            errorOf(n.service().Dismiss(ctx, nil)),
 	} {
 		require.ErrorIs(t, err, oncelog.ErrClosed, call)
 	}
@@ -248,7 +248,7 @@ func TestACrashFlushesNothingAndLosesNothing(t *testing.T) {
 	require.NoError(t, s.Close())
 
 	n, _ = embed(t, c)
-	record, err := n.Event(t.Context(), 1)
+	record, err := n.local().Event(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, "a", record.EventID)
 }
@@ -261,7 +261,7 @@ func TestAMalformedPayloadIsInvalid(t *testing.T) {
 		e.Payload = []byte(`{"tea":`)
 		ctx, batch := t.Context(), []oncelog.Event{someEvent("b"), e}
 		for _, err := range []error{
-			errorOf(n.Publish(ctx, e)), errorOf(n.PublishBatch(ctx, batch)),
+			errorOf(n.Publish(ctx, e)), errorOf(n.service().PublishBatch(ctx, batch)),
 			errorOf(log.Publish(ctx, e)), errorOf(log.PublishBatch(ctx, batch)),
 		} {
 			require.ErrorIs(t, err, oncelog.ErrInvalid)

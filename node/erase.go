@@ -24,18 +24,20 @@ func (n *Node) newEraser() *erase.Eraser {
 //
 // The error is an [*oncelog.CursorAheadError] if the request is for another log or for a position
 // after the newest event, or an [oncelog.ErrInvalid] if it exceeds a limit. Nothing is erased in these cases.
-func (n *Node) Erase(ctx context.Context, e oncelog.Erasure, by string) (oncelog.Erased, error) {
-	return n.eraser.Erase(ctx, e, by)
+func (s service) Erase(ctx context.Context, e oncelog.Erasure, by string) (oncelog.Erased, error) {
+	return s.eraser.Erase(ctx, e, by)
 }
 
 // Erasures returns the last erasures, and the nodes whose files may still contain erased events.
-func (n *Node) Erasures(ctx context.Context) (oncelog.Erasures, error) { return n.eraser.Erasures(ctx) }
+func (s service) Erasures(ctx context.Context) (oncelog.Erasures, error) {
+	return s.eraser.Erasures(ctx)
+}
 
 // IsErased reports whether this node has applied the erasure of the event at a position.
-func (n *Node) IsErased(id uint64) bool { return n.group.Store.Erased().Has(id) }
+func (s service) IsErased(id uint64) bool { return s.group.Store.Erased().Has(id) }
 
-// isErasedKey is like [Node.IsErased], for the event with a topic and an event_id.
-func (n *Node) isErasedKey(key oncelog.Key) bool { return n.IsErased(n.positionOf(key)) }
+// isErasedKey is like IsErased, for the event with a topic and an event_id.
+func (n *Node) isErasedKey(key oncelog.Key) bool { return n.service().IsErased(n.positionOf(key)) }
 
 // ErasedPosition serves GET /erasures/position.
 func (s service) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {

@@ -21,7 +21,7 @@ func TestADuplicateOfAnErasedEventSaysSo(t *testing.T) {
 		c.want("POST /refunds", `{"topic":"usage","event_id":"gone"}`, 200, `"id":3`)
 		c.want("POST /refunds", `{"topic":"usage","event_id":"kept"}`, 200, `"id":4`)
 		// Receipts must reveal neither the original's erasure through its refund, nor the other way around.
-		_, err := leader.Erase(ctx, oncelog.Erasure{IDs: []uint64{1, 4}}, "admin")
+		_, err := leader.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{1, 4}}, "admin")
 		require.NoError(t, err)
 
 		for _, n := range []*restartable{followers[0], leader} {

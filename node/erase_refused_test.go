@@ -15,7 +15,7 @@ func pendingAfterRefusal(t *testing.T, n *Node, id, customer string) []string {
 	t.Helper()
 	_, err := n.Publish(t.Context(), usageEvent(id, customer, 101, "100"))
 	require.ErrorIs(t, err, oncelog.ErrOverLimit)
-	all, err := n.Erasures(t.Context())
+	all, err := n.service().Erasures(t.Context())
 	require.NoError(t, err)
 	return all.Pending
 }
@@ -76,7 +76,7 @@ func TestPurgesOfRetriesTakeNoPlaceAmongTheErasures(t *testing.T) {
 		for _, member := range nodes {
 			require.False(t, hasPassword(t, member.Node.config.DataDir))
 		}
-		all, err := n.Erasures(ctx)
+		all, err := n.service().Erasures(ctx)
 		require.NoError(t, err)
 		require.Len(t, all.Recent, 1)
 	})

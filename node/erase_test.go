@@ -28,14 +28,14 @@ const password = "Zq8#vK2!xW9$mR4&"
 func awaitPending(t *testing.T, n *Node, names ...string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		e, err := n.Erasures(t.Context())
+		e, err := n.service().Erasures(t.Context())
 		return err == nil && slices.Equal(e.Pending, names)
 	}, time.Minute, 20*time.Millisecond)
 }
 
 func eraseAndPurge(t *testing.T, n *Node, e oncelog.Erasure) oncelog.Erased {
 	t.Helper()
-	erased, err := n.Erase(t.Context(), e, "admin")
+	erased, err := n.service().Erase(t.Context(), e, "admin")
 	require.NoError(t, err)
 	awaitPending(t, n)
 	return erased
@@ -79,23 +79,23 @@ func TestErase(t *testing.T) {
 		_, err := n.Publish(ctx, someEvent("kept"))
 		require.NoError(t, err)
 		for _, wrong := range []oncelog.Erasure{{IDs: []uint64{id, 3}}, {IDs: []uint64{id}, Log: "another"}} {
-			_, err := n.Erase(ctx, wrong, "")
+			_, err := n.service().Erase(ctx, wrong, "")
 			require.ErrorIs(t, err, oncelog.ErrCursorAhead)
 		}
-		running, _, err := n.Backup(ctx, oncelog.Linearizable)
+		running, _, err := n.service().Backup(ctx, oncelog.Linearizable)
 		require.NoError(t, err)
 
-		erased, err := n.Erase(ctx, oncelog.Erasure{IDs: []uint64{id, id}, Log: n.group.FSM.Cluster().String(), Reason: "ticket 4711"}, "admin")
+		erased, err := n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{id, id}, Log: n.group.FSM.Cluster().String(), Reason: "ticket 4711"}, "admin")
 		require.NoError(t, err)
 		require.Equal(t, oncelog.Erased{Count: 1, Pending: []string{"n1"}}, erased)
-		_, err = n.Event(ctx, id)
+		_, err = n.local().Event(ctx, id)
 		require.ErrorIs(t, err, oncelog.ErrErased)
-		_, err = n.EventByKey(ctx, e.Key())
+		_, err = n.service().EventByKey(ctx, e.Key())
 		require.ErrorIs(t, err, oncelog.ErrErased)
-		totals, err := n.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
+		totals, err := n.local().Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, []uint64{1, 1}, []uint64{totals.Count, totals.Erased})
-		next, _, err := n.Backup(ctx, oncelog.Linearizable)
+		next, _, err := n.service().Backup(ctx, oncelog.Linearizable)
 		require.NoError(t, err)
 		content, err := io.ReadAll(next)
 		require.NoError(t, errors.Join(err, next.Close()))
@@ -113,7 +113,7 @@ func TestErase(t *testing.T) {
 		awaitPending(t, n, "n1")
 		require.Zero(t, eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}).Count)
 		require.False(t, hasPassword(t, c.DataDir))
-		all, err := n.Erasures(ctx)
+		all, err := n.service().Erasures(ctx)
 		require.NoError(t, err)
 		require.Equal(t, uint64(1), all.Count)
 		require.Len(t, all.Recent, 2)
@@ -130,9 +130,9 @@ func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
 	n := start(t, c)
 	awaitReady(t, n)
 	_, id := publishPassword(t, n)
-	running, _, err := n.Backup(ctx, oncelog.Linearizable)
+	running, _, err := n.service().Backup(ctx, oncelog.Linearizable)
 	require.NoError(t, err)
-	_, err = n.Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "admin")
+	_, err = n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "admin")
 	require.NoError(t, err)
 
 	require.Eventually(t, func() bool { return n.status().RewriteLacksBytes > 0 }, time.Minute, 10*time.Millisecond)
@@ -179,7 +179,7 @@ func TestANodeThatWasDownPurgesWhenItReturns(t *testing.T) {
 				_, err := leader.Publish(ctx, someEvent(strconv.Itoa(i)))
 				require.NoError(t, err)
 			}
-			_, err := others[1].Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "")
+			_, err := others[1].service().Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "")
 			require.NoError(t, err)
 			require.True(t, hasPassword(t, down.c.DataDir))
 		})

@@ -24,7 +24,7 @@ func TestALeaderThatHasEndedIsFollowedAtOnce(t *testing.T) {
 		for _, n := range others {
 			_, err := n.publish(t.Context(), []oncelog.Event{someEvent(n.c.Name)})
 			require.NoError(t, err)
-			_, err = n.Stats(t.Context(), oncelog.Linearizable)
+			_, err = n.service().Stats(t.Context(), oncelog.Linearizable)
 			require.NoError(t, err)
 		}
 		require.Less(t, time.Since(begin), leader.config.Timing.Heartbeat/2)

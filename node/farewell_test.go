@@ -46,7 +46,7 @@ func TestAResponseFromBeforeAFarewellDoesNotRevokeIt(t *testing.T) {
 		slow.shut()
 		defer slow.open()
 		var asking sync.WaitGroup
-		asking.Go(func() { _, _ = nodes[0].Cluster(t.Context()) })
+		asking.Go(func() { _, _ = nodes[0].service().Cluster(t.Context()) })
 		time.Sleep(100 * time.Millisecond) // n3 responds
 		breakDown(t, nodes[2])
 		slow.open()

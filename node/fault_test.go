@@ -173,7 +173,7 @@ func TestAWipedNodeHasNoVoteUntilItHasCaughtUp(t *testing.T) {
 		away.restart()
 		awaitReady(t, away.Node, stays.Node)
 		require.Eventually(t, func() bool {
-			c, err := stays.Cluster(t.Context())
+			c, err := stays.service().Cluster(t.Context())
 			if err != nil || len(c.Nodes) != 3 {
 				return false
 			}
@@ -202,7 +202,7 @@ func TestAReadRightAfterAnElectionAnswers(t *testing.T) {
 			handOver(t, nodes[0].Node, "")
 			for _, n := range nodes {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-				_, err := n.Stats(ctx, oncelog.Linearizable)
+				_, err := n.service().Stats(ctx, oncelog.Linearizable)
 				cancel()
 				require.NoError(t, err)
 			}

@@ -64,16 +64,16 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Tokens, err = n.tokens.All(t.Context())
 	require.NoError(t, err)
 	f.Records, f.ByTime = checksumOf(t, n, oncelog.ByID), checksumOf(t, n, oncelog.ByTime)
-	f.Meters, err = n.Meters(t.Context(), oncelog.Linearizable)
+	f.Meters, err = n.service().Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	for i, m := range f.Meters {
-		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true}, oncelog.Linearizable)
+		totals, err := n.local().MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true}, oncelog.Linearizable)
 		require.NoError(t, err)
 		// No format has the number of rows, so it must be right for the data of any version.
 		require.Equal(t, new(uint64(len(totals.Rows))), m.Rows, m.Name)
 		f.Meters[i].Rows = nil
 		if m.IsBalance() {
-			acme, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Where: []string{"customer=acme"}}, oncelog.Linearizable)
+			acme, err := n.local().MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Where: []string{"customer=acme"}}, oncelog.Linearizable)
 			require.NoError(t, err)
 			f.Balances = append(f.Balances, *acme.Rows[0].Balance)
 		}
@@ -98,7 +98,7 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 func checksumOf(t *testing.T, n *Node, order oncelog.Order) string {
 	t.Helper()
 	sum := sha256.New()
-	for r, err := range n.Events(t.Context(), oncelog.Query{Order: order}, oncelog.Linearizable) {
+	for r, err := range n.service().Events(t.Context(), oncelog.Query{Order: order}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		text, err := json.Marshal(r)
 		require.NoError(t, err)
@@ -195,7 +195,7 @@ func TestWriteFixture(t *testing.T) {
 	require.NoError(t, err)
 	awaitReady(t, n)
 	for batch := range 30 {
-		_, err := n.PublishBatch(t.Context(), fixtureEvents(batch))
+		_, err := n.service().PublishBatch(t.Context(), fixtureEvents(batch))
 		require.NoError(t, err)
 	}
 	revoked := putToken(t, n, access.Settings{Name: "revoked", Can: []access.Right{access.Read}, Topics: oncelog.TopicPatterns{"*"}})
@@ -210,7 +210,7 @@ func TestWriteFixture(t *testing.T) {
 	n = start(t, c)
 	awaitReady(t, n)
 	for batch := 25; batch < 35; batch++ { // some of these events are duplicates
-		_, err := n.PublishBatch(t.Context(), fixtureEvents(batch))
+		_, err := n.service().PublishBatch(t.Context(), fixtureEvents(batch))
 		require.NoError(t, err)
 	}
 	useEras(ager{caller{t, n}, clock})
@@ -220,8 +220,8 @@ func TestWriteFixture(t *testing.T) {
 	_, err = n.asCluster().Propose(t.Context(), raftfsm.NewSchema("refund*", []byte(`{"type":"object"}`)))
 	require.NoError(t, err)
 	eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{2, 3, 500}, Expired: true, Reason: "ticket 4711"})
-	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "refund*", MaxAge: time.Hour}))
-	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "order", Forever: true}))
+	require.NoError(t, n.service().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "refund*", MaxAge: time.Hour}))
+	require.NoError(t, n.service().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "order", Forever: true}))
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
 	useMeters(t, n)
@@ -233,8 +233,8 @@ func TestWriteFixture(t *testing.T) {
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
 	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
-	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "login.web", MaxEvents: 1000, KeepKeys: keptKeys}))
-	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
+	require.NoError(t, n.service().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "login.web", MaxEvents: 1000, KeepKeys: keptKeys}))
+	_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("only in the log"), usageEvent("fits", "acme", 22, "100"), usageEvent("too much", "acme", 1, "100"),
 	})
 	require.NoError(t, err)
@@ -292,20 +292,20 @@ func useMeters(t *testing.T, n *Node) {
 		}},
 		{Name: "removed", Topics: []string{"*"}},
 	} {
-		_, _, err := n.CreateMeter(t.Context(), m)
+		_, _, err := n.service().CreateMeter(t.Context(), m)
 		require.NoError(t, err)
 		awaitMeter(t, n, m.Name)
 	}
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{
 		usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100"), usageEvent("3", "bolt", 1, ""),
 	})
 	require.NoError(t, err)
-	_, err = n.ForgetRows(t.Context(), "tokens", []string{"customer=bolt"})
+	_, err = n.local().ForgetRows(t.Context(), "tokens", []string{"customer=bolt"})
 	require.NoError(t, err)
 	useHolds(t, n, "in the store")
 	useBalance(t, n, "in the store")
 	useExpiry(t, n)
-	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
+	require.NoError(t, n.service().RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
 }
 
@@ -314,7 +314,7 @@ func useEras(a ager) {
 	a.keepKeys("lines", time.Minute)
 	a.fillEra("lines", "expired")
 	a.pass(59 * time.Minute)
-	require.NoError(a.t, a.n.SetRetention(a.t.Context(), oncelog.RetentionRule{Topic: "lines", MaxEvents: 10, KeepKeys: keptKeys}))
+	require.NoError(a.t, a.n.service().SetRetention(a.t.Context(), oncelog.RetentionRule{Topic: "lines", MaxEvents: 10, KeepKeys: keptKeys}))
 	e := usageAt(a.clock.now(), "kept", "acme", 0)
 	e.Topic = "lines"
 	_, err := a.n.Publish(a.t.Context(), e)
@@ -323,13 +323,13 @@ func useEras(a ager) {
 
 func useThresholds(t *testing.T, n *Node, meter string, thresholds oncelog.Thresholds) {
 	t.Helper()
-	_, err := n.SetThresholds(t.Context(), meter, thresholds)
+	_, err := n.service().SetThresholds(t.Context(), meter, thresholds)
 	require.NoError(t, err)
 }
 
 func useChange(t *testing.T, n *Node, meter string, change oncelog.MeterChange) {
 	t.Helper()
-	_, err := n.ChangeMeter(t.Context(), meter, change)
+	_, err := n.local().ChangeMeter(t.Context(), meter, change)
 	require.NoError(t, err)
 }
 
@@ -351,19 +351,19 @@ func useHolds(t *testing.T, n *Node, name string) {
 	for i := range 3 {
 		h := usageHold(fmt.Sprint(name, " ", i), "cato", 7, "100")
 		h.TTL = oncelog.MaxHoldTTL
-		_, err := n.Hold(t.Context(), h)
+		_, err := n.local().Hold(t.Context(), h)
 		require.NoError(t, err)
 		holds = append(holds, h)
 	}
 	_, err := n.Publish(t.Context(), usageEvent(holds[0].EventID, "cato", 5, ""))
 	require.NoError(t, err)
-	require.NoError(t, n.Release(t.Context(), holds[1].Key(), holds[1].Holder))
+	require.NoError(t, n.service().Release(t.Context(), holds[1].Key(), holds[1].Holder))
 }
 
 // removeEvents sets a rule and waits until no event exceeds it.
 func removeEvents(t *testing.T, n *Node, rule oncelog.RetentionRule) {
 	t.Helper()
-	require.NoError(t, n.SetRetention(t.Context(), rule))
+	require.NoError(t, n.service().SetRetention(t.Context(), rule))
 	require.Eventually(t, func() bool {
 		_ = n.retention.Work(t.Context()) // The node itself does this only every 10 seconds.
 		trims, err := n.group.Store.PlanTrims(t.Context(), 1, func(topic string) store.Keep {
@@ -391,7 +391,7 @@ func useExpiry(t *testing.T, n *Node) {
 	t.Helper()
 	m, now := rateMeter, n.config.Clock()
 	m.Topics, m.Window, m.Keep = []string{"rated"}, "2h", "2d"
-	_, _, err := n.CreateMeter(t.Context(), m)
+	_, _, err := n.service().CreateMeter(t.Context(), m)
 	require.NoError(t, err)
 	for _, age := range []time.Duration{0, 24 * time.Hour, 72 * time.Hour} {
 		e := usageAt(now.Add(-age), age.String(), "acme", 1)
@@ -400,6 +400,6 @@ func useExpiry(t *testing.T, n *Node) {
 		require.NoError(t, err)
 	}
 	shortenKeep(t, n, 1)
-	_, err = n.SetMeterKeep(t.Context(), m.Name, oncelog.KeepForever)
+	_, err = n.service().SetMeterKeep(t.Context(), m.Name, oncelog.KeepForever)
 	require.NoError(t, err)
 }

@@ -75,7 +75,7 @@ func TestARetryOfARefusedEventIsPurgedToo(t *testing.T) {
 		t.Helper()
 		_, err := n.Publish(ctx, usageEvent(id, customer, 101, "100"))
 		require.ErrorIs(t, err, oncelog.ErrOverLimit)
-		all, err := n.Erasures(ctx)
+		all, err := n.service().Erasures(ctx)
 		require.NoError(t, err)
 		return all.Pending
 	}

@@ -96,7 +96,7 @@ func (g *growingNode) close()              { require.NoError(g.b, g.node.Close()
 func (g *growingNode) store() *store.Store { return g.node.group.Store }
 
 func (g *growingNode) setRule(rule oncelog.RetentionRule) {
-	require.NoError(g.b, g.node.SetRetention(g.b.Context(), rule))
+	require.NoError(g.b, g.node.service().SetRetention(g.b.Context(), rule))
 }
 
 func (g *growingNode) publish(topic string, events int) {
@@ -108,7 +108,7 @@ func (g *growingNode) publish(topic string, events int) {
 			batch[i] = g.nextEvent(topic)
 		}
 		publishers.Go(func() error {
-			_, err := g.node.PublishBatch(g.b.Context(), batch)
+			_, err := g.node.service().PublishBatch(g.b.Context(), batch)
 			return err
 		})
 	}

@@ -218,7 +218,7 @@ func handOver(t *testing.T, by *Node, to string) (leader string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		var err error
-		leader, err = by.TransferLeadership(ctx, to)
+		leader, err = by.service().TransferLeadership(ctx, to)
 		if by.config.Network != nil {
 			require.NoError(t, err)
 		}

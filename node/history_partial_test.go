@@ -99,7 +99,7 @@ func TestAPartialHistoryHasTheFiguresOfTheCompleteOne(t *testing.T) {
 
 func (b bookkeeper) erase(id uint64) {
 	b.t.Helper()
-	_, err := b.Erase(b.t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "admin")
+	_, err := b.service().Erase(b.t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "admin")
 	require.NoError(b.t, err)
 }
 

@@ -11,32 +11,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// Hold reserves an event's amounts without storing the event. Only do the work if the error is nil. Then
-// publish [oncelog.Hold.Settlement], or call [Node.Release].
-//
-// If the hold isn't granted, the error is an [oncelog.ErrOverLimit], [oncelog.ErrAlreadyStored],
-// [oncelog.ErrAlreadyHeld], [oncelog.ErrOtherRows] or [oncelog.ErrTooManyHolds]. It's an
-// [oncelog.ErrNotReady] while a node runs a version without holds. The other errors are those of
-// [Node.PublishBatch]. After an [oncelog.ErrOutcomeUnknown], repeat or release the hold.
-func (n *Node) Hold(ctx context.Context, h oncelog.Hold) (oncelog.HoldReceipt, error) {
-	err := h.Validate()
-	if err != nil {
-		return oncelog.HoldReceipt{}, err
-	}
-	h.Event, err = wire.Checked(h.Event)
-	if err != nil {
-		return oncelog.HoldReceipt{}, err
-	}
-	results, err := n.placeHolds(ctx, []oncelog.Hold{h})
-	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
-		invalid.Fields = wire.ErrorsByEvent(invalid.Fields)[0]
-	}
-	if err != nil {
-		return oncelog.HoldReceipt{}, err
-	}
-	return results[0].Grant, results[0].Err
-}
-
 // PlaceHolds implements [httpapi.Holds].
 func (s service) PlaceHolds(ctx context.Context, holds []oncelog.Hold) ([]wire.HoldResult, error) {
 	return s.placeHolds(ctx, holds)
@@ -121,21 +95,17 @@ func (s service) HasOpenHolds() bool { return s.group.Store.Holds().Open() > 0 }
 
 // Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
 // so retrying is always safe.
-func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) error {
-	if err := wire.CheckRelease(key, holder); err != nil {
-		return err
-	}
-	ctx, cancel := n.withTimeout(ctx)
+func (s service) Release(ctx context.Context, key oncelog.Key, holder string) error {
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	// Before the first hold, there is nothing to release. An entry would only keep the cluster from going
-	// back to a version without holds.
-	if fsm := n.group.FSM; !fsm.Uses(raftfsm.KindHolds) {
-		if err := n.asCluster().CatchUp(ctx); err != nil || !fsm.Uses(raftfsm.KindHolds) {
+	// Before the first hold, there is nothing to release.
+	if fsm := s.group.FSM; !fsm.Uses(raftfsm.KindHolds) {
+		if err := s.asCluster().CatchUp(ctx); err != nil || !fsm.Uses(raftfsm.KindHolds) {
 			return err
 		}
 	}
 	deadline, _ := ctx.Deadline()
-	_, err := n.sendHolds(ctx, ingest.SplitRelease(key, holder, deadline))
+	_, err := s.sendHolds(ctx, ingest.SplitRelease(key, holder, deadline))
 	return err
 }
 

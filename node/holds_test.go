@@ -152,7 +152,7 @@ func TestHoldsInGo(t *testing.T) {
 	alone, err := client.New([]string{n.Addr()}, client.WithoutJoining())
 	require.NoError(t, err)
 	defer alone.Close()
-	for name, log := range map[string]holder{"embedded": n, "joined": joined, "alone": alone} {
+	for name, log := range map[string]holder{"embedded": n.local(), "joined": joined, "alone": alone} {
 		var granted atomic.Int64
 		var callers sync.WaitGroup
 		for i := range 60 {
@@ -233,7 +233,7 @@ func TestAHoldExpiresInAnIdleCluster(t *testing.T) {
 		short.TTL = 2 * time.Second
 		begin := time.Now()
 		for _, h := range []oncelog.Hold{long, short} {
-			_, err := n.Hold(t.Context(), h)
+			_, err := n.local().Hold(t.Context(), h)
 			require.NoError(t, err)
 		}
 		require.NoError(t, leader.Close())

@@ -46,7 +46,7 @@ func TestAnErasureReachesTheIndexOfANodeThatWasDown(t *testing.T) {
 		}
 
 		require.NoError(t, down.Close())
-		_, err := leader.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+		_, err := leader.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 		require.NoError(t, err)
 		require.Equal(t, int64(1), indexEntries(t, down.c))
 		down.restart()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/internal/sleep"
-	"github.com/oncelog/oncelog/node/datadir"
 )
 
 const (
@@ -27,14 +26,4 @@ func (n *Node) runJournal(ctx context.Context) {
 			sleep.For(ctx, journalRetry)
 		}
 	}
-}
-
-// HasJournal reports whether a crash has left a journal in the directory of a stopped node.
-// The error is an [ErrDirectoryInUse] if the node is running.
-func HasJournal(dir string) (bool, error) {
-	own, lock, err := datadir.OpenStopped(dir)
-	if err != nil {
-		return false, err
-	}
-	return own.MayHaveJournal(), datadir.Release(lock)
 }

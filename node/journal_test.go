@@ -51,7 +51,7 @@ func crashWithJournal(t *testing.T, c Config) (last uint64) {
 	_, err = n.Publish(t.Context(), someEvent("before the crash"))
 	require.NoError(t, err)
 	require.NoError(t, n.Crash())
-	has, err := HasJournal(c.DataDir)
+	has, err := datadir.HasJournal(c.DataDir)
 	require.NoError(t, err)
 	require.True(t, has)
 	require.FileExists(t, journalOf(c))
@@ -162,7 +162,7 @@ func TestErasuresReachTheJournal(t *testing.T) {
 		{"an event", func() { _, id = publishPassword(t, n) }, func() { eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}) }},
 		{"a refused event", func() { pendingAfterRefusal(t, n, "refused", password) }, forget},
 		{"a hold", func() {
-			_, err := n.Hold(ctx, oncelog.Hold{Event: usageEvent("held", password, 1, "100"), Holder: "test"})
+			_, err := n.local().Hold(ctx, oncelog.Hold{Event: usageEvent("held", password, 1, "100"), Holder: "test"})
 			require.NoError(t, err)
 		}, forget},
 	} {

@@ -54,7 +54,7 @@ func (a ager) fillEra(topic, prefix string) {
 		events[i].Topic = topic
 	}
 	for batch := range slices.Chunk(events, 50) {
-		_, err := a.n.PublishBatch(a.t.Context(), batch)
+		_, err := a.n.service().PublishBatch(a.t.Context(), batch)
 		require.NoError(a.t, err)
 	}
 	a.pass(time.Minute)
@@ -118,21 +118,21 @@ func TestOnlyARenewalPassesTheKeyHorizon(t *testing.T) {
 		a.keepKeys("usage", time.Minute)
 		hold := usageHold("job", "acme", 1, "100")
 		hold.TTL = oncelog.MaxHoldTTL
-		_, err := a.n.Hold(t.Context(), hold)
+		_, err := a.n.local().Hold(t.Context(), hold)
 		require.NoError(t, err)
 		a.fillEra("usage", "e")
 		for range 2 { // the keys wait for the hold for a day
 			a.pass(13 * time.Hour)
-			_, err = a.n.Hold(t.Context(), hold)
+			_, err = a.n.local().Hold(t.Context(), hold)
 			require.NoError(t, err)
 		}
 
-		_, err = a.n.Hold(t.Context(), hold)
+		_, err = a.n.local().Hold(t.Context(), hold)
 		require.NoError(t, err)
 		a.want("POST /holds", holdJSON("e0", 1, "me"), 422, `"/timestamp"`)
 		a.want("POST /publish", usageJSON("job", `{}`, ""), 422, `"/timestamp"`)
 		a.want("POST /publish", dated(usageJSON("job", `{}`, ""), a.clock.now().AddDate(1, 0, 0)), 422, "ahead")
-		require.NoError(t, a.n.Release(t.Context(), hold.Key(), hold.Holder))
+		require.NoError(t, a.n.service().Release(t.Context(), hold.Key(), hold.Holder))
 		require.Zero(t, a.n.group.Store.Holds().Open())
 	})
 }
@@ -146,7 +146,7 @@ func TestKeysWaitForAnOpenHold(t *testing.T) {
 		place := func(id string) oncelog.Event {
 			hold := usageHold(id, "acme", 1, "100")
 			hold.Timestamp, hold.TTL = a.clock.now(), oncelog.MaxHoldTTL
-			_, err := a.n.Hold(t.Context(), hold)
+			_, err := a.n.local().Hold(t.Context(), hold)
 			require.NoError(t, err)
 			return usageAt(hold.Timestamp, id, "acme", 1)
 		}

@@ -30,7 +30,7 @@ func TestRepeatedTransfersToANodeThatIsBehindStopNoWrites(t *testing.T) {
 		require.NoError(t, err)
 
 		for range 2 {
-			_, err = leader.TransferLeadership(t.Context(), behind.c.Name)
+			_, err = leader.service().TransferLeadership(t.Context(), behind.c.Name)
 			require.ErrorIs(t, err, oncelog.ErrUnavailable)
 		}
 		_, err = leader.commit(raftfsm.EncodeOpen(leader.dir.Identity().ClusterID))
@@ -64,7 +64,7 @@ func TestALeaderWithACorruptedStoreHandsOver(t *testing.T) {
 
 				lagging.restart()
 				require.EventuallyWithT(t, func(c *assert.CollectT) {
-					view, err := intact.Cluster(t.Context())
+					view, err := intact.service().Cluster(t.Context())
 					require.NoError(c, err)
 					require.Equal(c, intact.c.Name, view.Leader)
 					for _, m := range view.Nodes {

@@ -69,7 +69,7 @@ func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 			require.ErrorContains(t, err, gone.c.DataDir)
 		}
 		require.Eventually(t, func() bool {
-			c, err := last.Cluster(t.Context())
+			c, err := last.service().Cluster(t.Context())
 			stays := func(m oncelog.Member) bool { return m.ID != last.ID() && m.Status != oncelog.Left }
 			return err == nil && c.Voters == 1 && !slices.ContainsFunc(c.Nodes, stays)
 		}, time.Minute, 10*time.Millisecond, "it was told to the others")

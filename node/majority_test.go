@@ -55,7 +55,7 @@ func TestTheNextMachineMayGoOnceAReplacementIsReady(t *testing.T) {
 			require.Contains(t, reasons[len(reasons)-2], "the node has no vote yet")
 			require.Contains(t, reasons[len(reasons)-1], n.c.Name+" with the id "+predecessor+", is still a member")
 		}
-		stats, err := nodes[0].Stats(t.Context(), oncelog.Linearizable)
+		stats, err := nodes[0].service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		require.EqualValues(t, 100+len(nodes), stats.Unique)
 	})

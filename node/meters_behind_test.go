@@ -34,9 +34,9 @@ func TestAFollowerThatIsBehindChecksLimitsUnlessItLacksAChange(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t))
 		follower, ctx := others[0], t.Context()
-		_, _, err := leader.CreateMeter(ctx, tokensMeter)
+		_, _, err := leader.service().CreateMeter(ctx, tokensMeter)
 		require.NoError(t, err)
-		_, err = leader.Hold(ctx, usageHold("first", "bolt", 1, "100"))
+		_, err = leader.local().Hold(ctx, usageHold("first", "bolt", 1, "100"))
 		require.NoError(t, err)
 		_, err = leader.Publish(ctx, usageEvent("first", "bolt", 1, ""))
 		require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestAFollowerThatIsBehindChecksLimitsUnlessItLacksAChange(t *testing.T) {
 		require.NoError(t, err)
 		_, err = follower.Publish(ctx, usageEvent("too much", "acme", 60, "100"))
 		require.ErrorIs(t, err, oncelog.ErrOverLimit)
-		_, err = follower.Hold(ctx, usageHold("fits", "acme", 40, "100"))
+		_, err = follower.local().Hold(ctx, usageHold("fits", "acme", 40, "100"))
 		require.NoError(t, err)
 
 		_, err = leader.asCluster().Propose(ctx, raftfsm.NewSchema("usage", []byte(`{"required":["model"]}`)))

@@ -102,7 +102,7 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	_, err = log.Hold(ctx, hold)
 	require.NoError(t, err)
 	n := restoredFrom(t, old, log)
-	receipts, err := n.PublishBatch(ctx, []oncelog.Event{
+	receipts, err := n.service().PublishBatch(ctx, []oncelog.Event{
 		usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "1000"),
 		usageEvent("3", "acme", 41, "100"), usageEvent("4", "acme", 40, "100"),
 	})
@@ -113,16 +113,16 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	}
 	want := []string{"duplicate tokens=60", "refused tokens=60", "refused tokens=60", "stored tokens=100"}
 	require.Equal(t, want, got)
-	m, err := n.Meter(ctx, "tokens", oncelog.Linearizable)
+	m, err := n.service().Meter(ctx, "tokens", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2, Rows: new(uint64(1))}, m)
 
-	_, err = n.Hold(ctx, usageHold("5", "bolt", 1, "100"))
+	_, err = n.local().Hold(ctx, usageHold("5", "bolt", 1, "100"))
 	require.ErrorIs(t, err, oncelog.ErrAlreadyHeld)
 	rival := usageHold("6", "bolt", 31, "100")
-	_, err = n.Hold(ctx, rival)
+	_, err = n.local().Hold(ctx, rival)
 	require.ErrorIs(t, err, oncelog.ErrOverLimit)
-	require.NoError(t, n.Release(ctx, hold.Key(), hold.Holder))
-	_, err = n.Hold(ctx, rival)
+	require.NoError(t, n.service().Release(ctx, hold.Key(), hold.Holder))
+	_, err = n.local().Hold(ctx, rival)
 	require.NoError(t, err)
 }

@@ -31,10 +31,10 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 				pick(r, "", "", fmt.Sprint(`,"seats":`, r.IntN(50))))
 			events = append(events, e)
 		}
-		_, err := c.n.PublishBatch(ctx, events)
+		_, err := c.n.service().PublishBatch(ctx, events)
 		require.NoError(t, err)
 		if batch == 10 {
-			_, _, err := c.n.CreateMeter(ctx, late)
+			_, _, err := c.n.service().CreateMeter(ctx, late)
 			require.NoError(t, err)
 		}
 	}
@@ -60,9 +60,9 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 
 	a := late.AggregationFor(&oncelog.MeterQuery{Also: true})
 	a.Topics = late.Topics
-	scan, err := c.n.Aggregate(ctx, a, oncelog.Linearizable)
+	scan, err := c.n.local().Aggregate(ctx, a, oncelog.Linearizable)
 	require.NoError(t, err)
-	read, err := c.n.MeterTotals(ctx, late.Name, oncelog.MeterQuery{Also: true}, oncelog.Linearizable)
+	read, err := c.n.local().MeterTotals(ctx, late.Name, oncelog.MeterQuery{Also: true}, oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, scan.Rows, read.Rows)
 	require.ElementsMatch(t, scan.Skipped, read.Skipped)

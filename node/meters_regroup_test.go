@@ -94,7 +94,7 @@ func nodeWithMeters(t *testing.T, meters ...oncelog.Meter) caller {
 	n := start(t, testNode(t, "alone"))
 	awaitReady(t, n)
 	for _, m := range meters {
-		_, _, err := n.CreateMeter(t.Context(), m)
+		_, _, err := n.service().CreateMeter(t.Context(), m)
 		require.NoError(t, err)
 		awaitMeter(t, n, m.Name)
 	}
@@ -115,13 +115,13 @@ func TestRegroupedMetersEqualScansEvenAfterRetention(t *testing.T) {
 		events = append(events, randomCall(r, id))
 	}
 	for batch := range slices.Chunk(events, 199) {
-		_, err := c.n.PublishBatch(ctx, batch)
+		_, err := c.n.service().PublishBatch(ctx, batch)
 		require.NoError(t, err)
 	}
 	for id := range 20 { // holds never count, not even as a user
 		call := randomCall(r, -1-id)
 		call.Topic, call.Payload = "call", []byte(`{"customer":"acme","user":"newcomer","model":"small","usd":1}`)
-		_, err := c.n.Hold(ctx, oncelog.NewHold(call, oncelog.Limits{"daily": "99", "hourly": "99", "ever": "99"}))
+		_, err := c.n.local().Hold(ctx, oncelog.NewHold(call, oncelog.Limits{"daily": "99", "hourly": "99", "ever": "99"}))
 		require.NoError(t, err)
 	}
 
@@ -142,7 +142,7 @@ func TestRegroupedMetersEqualScansEvenAfterRetention(t *testing.T) {
 	require.NoError(t, c.n.retention.Set(ctx, oncelog.RetentionRule{MaxEvents: 1}))
 	testenv.Eventually(t, func() bool {
 		require.NoError(t, c.n.retention.Work(ctx))
-		stats, err := c.n.Stats(ctx, oncelog.Linearizable)
+		stats, err := c.n.service().Stats(ctx, oncelog.Linearizable)
 		require.NoError(t, err)
 		return stats.Retained < 100
 	}, time.Minute, 10*time.Millisecond)
@@ -163,13 +163,13 @@ func TestRegroupedHoldsEqualAScanOfTheirEstimates(t *testing.T) {
 		call.Topic = "call"
 		call.Payload = fmt.Appendf(nil, `{"customer":"c%d","user":"u%d","model":"m%d","usd":%d.5}`, r.IntN(4), r.IntN(40), r.IntN(2), r.IntN(9))
 		if id%3 == 0 {
-			_, err := c.n.Hold(ctx, oncelog.NewHold(call, oncelog.Limits{"daily": "999"}))
+			_, err := c.n.local().Hold(ctx, oncelog.NewHold(call, oncelog.Limits{"daily": "999"}))
 			require.NoError(t, err)
 			call.Topic = "estimate"
 		}
 		events = append(events, call)
 	}
-	_, err := c.n.PublishBatch(ctx, events)
+	_, err := c.n.service().PublishBatch(ctx, events)
 	require.NoError(t, err)
 
 	nameOf := func(row *oncelog.Row) string { return fmt.Sprint(row.WindowText(), row.By) }
@@ -180,7 +180,7 @@ func TestRegroupedHoldsEqualAScanOfTheirEstimates(t *testing.T) {
 			Since: pick(r, time.Time{}, time.Date(2026, 3, 4, 0, 0, 0, 0, time.UTC)), Until: time.Date(2026, 4, 1, 0, 0, 0, 0, time.UTC),
 		}
 		q.Ungrouped = len(q.By) == 0
-		estimates, err := c.n.Aggregate(ctx, oncelog.Aggregation{
+		estimates, err := c.n.local().Aggregate(ctx, oncelog.Aggregation{
 			Query:     oncelog.Query{Topics: []string{"estimate"}, Where: q.Where, Since: q.Since, Until: q.Until},
 			Functions: []oncelog.Function{oncelog.Sum.Of("usd")}, By: q.By, Window: q.Window,
 		}, oncelog.Linearizable)
@@ -189,7 +189,7 @@ func TestRegroupedHoldsEqualAScanOfTheirEstimates(t *testing.T) {
 		for _, row := range estimates.Rows {
 			want[nameOf(&row)] = row.Values[0].Text
 		}
-		totals, err := c.n.MeterTotals(ctx, m.Name, q, oncelog.Linearizable)
+		totals, err := c.n.local().MeterTotals(ctx, m.Name, q, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.NotEmpty(t, totals.Rows)
 		for _, row := range totals.Rows {
@@ -218,7 +218,7 @@ func TestRegroupingABalance(t *testing.T) {
 	c.want("POST /publish", usageJSON("3", `{"customer":"bolt","usd":1}`, ""), 200)
 	for id, group := range []string{`"customer":"acme","team":"new"`, `"customer":"cog","team":"new"`} {
 		estimate := oncelog.Event{Topic: "usage", EventID: fmt.Sprint("h", id), Source: "api", Timestamp: time.Now(), Payload: []byte(`{"usd":4,` + group + `}`)}
-		_, err := c.n.Hold(t.Context(), oncelog.NewHold(estimate, oncelog.Limits{"wallet": "9"}))
+		_, err := c.n.local().Hold(t.Context(), oncelog.NewHold(estimate, oncelog.Limits{"wallet": "9"}))
 		require.NoError(t, err)
 	}
 

@@ -21,27 +21,27 @@ func TestRetentionWaitsForNewMeters(t *testing.T) {
 		for j := range 500 {
 			batch = append(batch, usageEvent(strconv.Itoa(i+j), "acme", 1, ""))
 		}
-		_, err := n.PublishBatch(ctx, batch)
+		_, err := n.service().PublishBatch(ctx, batch)
 		require.NoError(t, err)
 	}
 	for i := range 12 {
-		_, _, err := n.CreateMeter(ctx, oncelog.Meter{Name: fmt.Sprint("m", i), Topics: []string{"us*"}})
+		_, _, err := n.service().CreateMeter(ctx, oncelog.Meter{Name: fmt.Sprint("m", i), Topics: []string{"us*"}})
 		require.NoError(t, err)
 	}
 	require.NoError(t, n.retention.Set(ctx, oncelog.RetentionRule{MaxEvents: 1}))
 	for deadline, retained := time.Now().Add(time.Minute), uint64(events); retained == events; {
 		require.NoError(t, n.retention.Work(ctx))
-		stats, err := n.Stats(ctx, oncelog.Linearizable)
+		stats, err := n.service().Stats(ctx, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.True(t, time.Now().Before(deadline), "retention never continued")
 		retained = stats.Retained
 	}
 	require.Eventually(t, func() bool {
-		last, err := n.Meter(ctx, "m11", oncelog.Linearizable)
+		last, err := n.service().Meter(ctx, "m11", oncelog.Linearizable)
 		return err == nil && last.Ready
 	}, time.Minute, 10*time.Millisecond)
 	for i := range 12 {
-		totals, err := n.MeterTotals(ctx, fmt.Sprint("m", i), oncelog.MeterQuery{}, oncelog.Linearizable)
+		totals, err := n.local().MeterTotals(ctx, fmt.Sprint("m", i), oncelog.MeterQuery{}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, uint64(events), totals.Count)
 	}

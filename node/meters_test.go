@@ -84,7 +84,7 @@ func (c caller) send(request, body string) (status int, _ string) {
 func awaitMeter(t *testing.T, n *Node, name string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		m, err := n.Meter(t.Context(), name, oncelog.Linearizable)
+		m, err := n.service().Meter(t.Context(), name, oncelog.Linearizable)
 		return err == nil && m.Ready
 	}, time.Minute, 10*time.Millisecond)
 }
@@ -243,7 +243,7 @@ func TestCallersOfOneClientRaceForAnAllowance(t *testing.T) {
 	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Earlier: 1, Examined: 1, Refused: 29, Rows: new(uint64(1))}, status)
 	remote, err := c.MeterTotals(ctx, "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
 	require.NoError(t, err)
-	local, err := n.MeterTotals(ctx, "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
+	local, err := n.local().MeterTotals(ctx, "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
 	require.NoError(t, err)
 	scan, err := c.Aggregate(ctx, tokensMeter.Aggregation(), oncelog.Linearizable)
 	require.NoError(t, err)

@@ -81,7 +81,7 @@ func TestAMeterWarnsOfALastValueFromTheFuture(t *testing.T) {
 	t.Parallel()
 	also := oncelog.MeterFunctions{Max: []string{"tokens"}, Last: []string{"absent", "tokens"}}
 	c := nodeWithMeters(t, oncelog.Meter{Name: "gauge", Topics: []string{"usage"}, By: []string{"customer"}, Also: also})
-	_, err := c.n.PublishBatch(t.Context(), []oncelog.Event{
+	_, err := c.n.service().PublishBatch(t.Context(), []oncelog.Event{
 		usageAt(time.Now().Add(23*time.Hour), "soon", "globex", 1),
 		usageAt(time.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC), "wrong", "acme", 2), usageAt(time.Now(), "right", "acme", 3),
 	})
@@ -116,7 +116,7 @@ func TestMetersSayThatTheyWaitForDiskSpace(t *testing.T) {
 	awaitWarning := func(name, pattern string) {
 		for _, n := range nodes {
 			require.EventuallyWithT(t, func(collect *assert.CollectT) {
-				m, err := n.Meter(t.Context(), name, oncelog.Linearizable)
+				m, err := n.service().Meter(t.Context(), name, oncelog.Linearizable)
 				require.NoError(collect, err)
 				require.Regexp(collect, pattern, m.Warning)
 			}, time.Minute, 10*time.Millisecond)

@@ -40,7 +40,7 @@ func TestPublishedEventsAreCounted(t *testing.T) {
 	n := start(t, c)
 	awaitReady(t, n)
 	count := func(outcome string) int { return int(metric(t, n, "oncelog_publish_events_total", outcome)) }
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("a")})
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("a")})
 	require.NoError(t, err)
 	other := someEvent("a")
 	other.Payload = []byte(`{}`)
@@ -54,7 +54,7 @@ func TestPublishedEventsAreCounted(t *testing.T) {
 
 	free.Store(1 << 20)
 	require.Eventually(t, func() bool { return n.disk.Err() != nil }, time.Minute, time.Millisecond)
-	_, err = n.PublishBatch(t.Context(), []oncelog.Event{someEvent("d"), someEvent("e")})
+	_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("d"), someEvent("e")})
 	require.ErrorIs(t, err, oncelog.ErrDiskFull)
 	require.ErrorIs(t, n.enqueue([]oncelog.Event{someEvent("f")}), oncelog.ErrDiskFull)
 	require.Equal(t, 3, count("refused"))

@@ -108,7 +108,7 @@ func TestTheDeathOfALeaderIsShownOnEveryNode(t *testing.T) {
 		for range publishers {
 			require.NoError(t, <-published)
 		}
-		view, err := others[1].Cluster(t.Context())
+		view, err := others[1].service().Cluster(t.Context())
 		require.NoError(t, err)
 		require.Contains(t, view.Health.Text, "2 of 3 nodes, "+view.Leader+" leads, one more failure stops writes.")
 		require.Contains(t, view.Health.Advice, leader.c.Name+" last responded at ")

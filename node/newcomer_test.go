@@ -28,13 +28,13 @@ func TestANewNodeThatIsBehindHasNoVote(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, joining.Close()) })
 		require.Eventually(t, func() bool {
-			view, err := leader.Cluster(t.Context())
+			view, err := leader.service().Cluster(t.Context())
 			return err == nil && slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Name == "n4" }) && refused.Load() < 1<<40
 		}, time.Minute, 10*time.Millisecond, "it has joined, and is sent the log")
 		require.NoError(t, others[0].Close())
 		_, err = others[1].publish(t.Context(), []oncelog.Event{someEvent("without a fourth")})
 		require.NoError(t, err)
-		view, err := leader.Cluster(t.Context())
+		view, err := leader.service().Cluster(t.Context())
 		require.NoError(t, err)
 		for _, m := range view.Nodes {
 			require.Equal(t, m.Name == "n4", m.Role == oncelog.Nonvoter, m.Name)

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -42,7 +43,7 @@ func someEvent(id string) oncelog.Event {
 func TestOneNodeStoresAndReadsBack(t *testing.T) {
 	t.Parallel()
 	n := start(t, testNode(t, "alone"))
-	receipts, err := n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("a")})
+	receipts, err := n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), someEvent("a")})
 	require.NoError(t, err)
 	require.Equal(t, []oncelog.Receipt{
 		{Key: oncelog.Key{Topic: "order", EventID: "a"}, Status: oncelog.Stored, ID: 1},
@@ -50,12 +51,12 @@ func TestOneNodeStoresAndReadsBack(t *testing.T) {
 		{Key: oncelog.Key{Topic: "order", EventID: "a"}, Status: oncelog.Duplicate, ID: 1},
 	}, receipts)
 	var payloads []string
-	for r, err := range n.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+	for r, err := range n.service().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		payloads = append(payloads, string(r.Payload))
 	}
 	require.Equal(t, []string{`{"value":100}`, `{"value":100}`}, payloads)
-	stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+	stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, uint64(3), stats.Received)
 	require.Equal(t, uint64(2), stats.Unique)
@@ -75,12 +76,12 @@ func TestOneNodeFindsAnEvent(t *testing.T) {
 	_, err = n.asCluster().Propose(t.Context(), raftfsm.NewTrim(trims[0]))
 	require.NoError(t, err)
 	for id, want := range map[uint64]error{0: oncelog.ErrNotFound, 1: oncelog.ErrTrimmed, 2: nil, 3: oncelog.ErrNotFound, oncelog.Newest: oncelog.ErrNotFound} {
-		found, err := n.Event(t.Context(), id)
+		found, err := n.local().Event(t.Context(), id)
 		require.ErrorIs(t, err, want)
 		require.Equal(t, want == nil, found.ID == id && id > 0)
 	}
 	for id, want := range map[string]error{"": oncelog.ErrNotFound, "removed": oncelog.ErrTrimmed, "kept": nil, "other": oncelog.ErrNotFound} {
-		found, err := n.EventByKey(t.Context(), oncelog.Key{Topic: "order", EventID: id})
+		found, err := n.service().EventByKey(t.Context(), oncelog.Key{Topic: "order", EventID: id})
 		require.ErrorIs(t, err, want)
 		require.Equal(t, want == nil, found.EventID == id && id != "")
 	}
@@ -93,7 +94,7 @@ func TestOneNodeComesBackWithEverything(t *testing.T) {
 	require.NoError(t, err)
 	_, err = n.Publish(t.Context(), someEvent("a"))
 	require.NoError(t, err)
-	before, err := n.Stats(t.Context(), oncelog.Linearizable)
+	before, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	require.NoError(t, n.Close(), "closing again is harmless")
@@ -102,7 +103,7 @@ func TestOneNodeComesBackWithEverything(t *testing.T) {
 	receipt, err := n.Publish(t.Context(), someEvent("a"))
 	require.NoError(t, err)
 	require.Equal(t, oncelog.Duplicate, receipt.Status)
-	after, err := n.Stats(t.Context(), oncelog.Linearizable)
+	after, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, before.Unique, after.Unique)
 	require.Equal(t, before.Received+1, after.Received)
@@ -131,7 +132,7 @@ func TestThreeNodesTakeOneEventOnce(t *testing.T) {
 	}
 	require.Equal(t, 1, stored)
 	for _, n := range nodes {
-		stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+		stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, uint64(30), stats.Received, "node %s", n.config.Name)
 		require.Equal(t, uint64(1), stats.Unique)
@@ -144,7 +145,7 @@ func TestAReadOnAnyNodeSeesWhatWasAcknowledgedBefore(t *testing.T) {
 	for i := range 60 {
 		_, err := nodes[i%3].Publish(t.Context(), someEvent(fmt.Sprint(i)))
 		require.NoError(t, err)
-		stats, err := nodes[(i+1)%3].Stats(t.Context(), oncelog.Linearizable)
+		stats, err := nodes[(i+1)%3].service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, uint64(i+1), stats.Unique)
 	}
@@ -159,7 +160,7 @@ func TestLeadershipIsHandedOver(t *testing.T) {
 			_, err := nodes[1].Publish(t.Context(), someEvent(to))
 			require.NoError(t, err)
 		}
-		_, err := nodes[0].TransferLeadership(t.Context(), "n9")
+		_, err := nodes[0].service().TransferLeadership(t.Context(), "n9")
 		require.ErrorIs(t, err, oncelog.ErrNotFound)
 		awaitReady(t, nodes[2].Node) // wait until the last node also knows the new leader
 		c := awaitStatus(t, nodes[2].Node, hasVoters(3))
@@ -285,7 +286,7 @@ func TestANewNodeJoinsAClusterAndGetsAVote(t *testing.T) {
 	second := start(t, testNode(t, "n2", first.GossipAddr()))
 	awaitReady(t, second)
 	testenv.Eventually(t, func() bool {
-		c, err := second.Cluster(t.Context())
+		c, err := second.service().Cluster(t.Context())
 		require.NoError(t, err)
 		return len(c.Nodes) == 2 && c.Nodes[1].Role == oncelog.Follower
 	}, time.Minute, 50*time.Millisecond)
@@ -304,9 +305,9 @@ func TestWithoutAQuorumTheOutcomeIsTold(t *testing.T) {
 		defer cancel()
 		_, err := n.Publish(ctx, someEvent("a"))
 		require.ErrorIs(t, err, oncelog.ErrNotApplied)
-		_, err = n.Stats(ctx, oncelog.Linearizable)
+		_, err = n.service().Stats(ctx, oncelog.Linearizable)
 		require.ErrorIs(t, err, oncelog.ErrUnavailable)
-		stats, err := n.Stats(ctx, oncelog.Stale)
+		stats, err := n.service().Stats(ctx, oncelog.Stale)
 		require.NoError(t, err)
 		require.Zero(t, stats.Received)
 		require.ErrorContains(t, n.Ready(t.Context()), "not in a cluster yet")
@@ -359,9 +360,9 @@ func TestPublishRefusesWhatIsNoEvent(t *testing.T) {
 	awaitReady(t, n)
 	bad := someEvent("a")
 	bad.Topic = ""
-	_, err := n.PublishBatch(t.Context(), []oncelog.Event{someEvent("fine"), bad})
+	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("fine"), bad})
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
-	_, err = n.PublishBatch(t.Context(), nil)
+	_, err = n.service().PublishBatch(t.Context(), nil)
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 	for _, payload := range []string{``, `[]`, `{"a":1,"a":2}`, `{"a":"\ud800"}`, `{} {}`} {
 		bad := someEvent("a")
@@ -373,7 +374,7 @@ func TestPublishRefusesWhatIsNoEvent(t *testing.T) {
 	bad.Payload = nil
 	_, err = n.Publish(t.Context(), bad)
 	require.EqualError(t, err, "not an event: /payload is required")
-	stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+	stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Zero(t, stats.Received, "nothing was stored, nothing was counted")
 }
@@ -384,4 +385,17 @@ func TestAShorterHeartbeatShortensTheProfilesLease(t *testing.T) {
 	require.NoError(t, err)
 	timing.Heartbeat = 400 * time.Millisecond
 	require.NoError(t, CheckConfig(Config{DataDir: t.TempDir(), Timing: timing}))
+}
+
+// ID returns the node's UUID.
+func (n *Node) ID() string { return n.dir.Identity().NodeID.String() }
+
+// local returns a client within the process, which is closed when the node stops.
+func (n *Node) local() *client.Client {
+	log, err := n.Client()
+	if err != nil {
+		panic(err)
+	}
+	context.AfterFunc(n.running, log.Close)
+	return log
 }

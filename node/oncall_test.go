@@ -48,7 +48,7 @@ func startWatched(t *testing.T) *watched {
 	w.signer, err = inbox.NewSigner(secret)
 	require.NoError(t, err)
 	w.Node, w.root = embed(t, c)
-	_, err = w.SetSchema(ctx, oncelog.Schema{Topic: "order", Document: []byte(`{"additionalProperties":false}`)})
+	_, err = w.service().SetSchema(ctx, oncelog.Schema{Topic: "order", Document: []byte(`{"additionalProperties":false}`)})
 	require.NoError(t, err)
 	_, err = w.root.CreateMeter(ctx, oncelog.Meter{
 		Name: "wallet", Topics: []string{"usage"}, Sum: "usd", By: []string{"customer", "model"}, Grants: "grant",
@@ -300,7 +300,7 @@ func TestSkippedUsageIsListedUntilItsMeterIsRemoved(t *testing.T) {
 		view, err := w.root.Cluster(ctx)
 		require.NoError(t, err)
 		for _, s := range view.SkippedUsage {
-			event, err := w.Event(ctx, s.Position)
+			event, err := w.local().Event(ctx, s.Position)
 			require.NoError(t, err)
 			require.WithinDuration(t, event.ProcessedAt, s.At, time.Millisecond)
 			texts = append(texts, fmt.Sprint(s.Meter, " ", s.Reason, " ", s.Position))
@@ -463,7 +463,7 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 	obstacle := filepath.Join(w.config.DataDir, datadir.IdentityFile+".new")
 	require.NoError(t, os.MkdirAll(filepath.Join(obstacle, "full"), 0o700))
 	for i := range 120 {
-		service{Node: w.Node}.NoteChange(oncelog.AuditedChange{Subject: fmt.Sprint(i)})
+		w.Node.service().NoteChange(oncelog.AuditedChange{Subject: fmt.Sprint(i)})
 	}
 	require.NoError(t, w.root.RemoveMeter(t.Context(), "calls"))
 	require.NoError(t, os.RemoveAll(obstacle))
@@ -511,7 +511,7 @@ func TestTheAuditListsAttemptsWithAnUnknownOutcome(t *testing.T) {
 			want = slices.Insert(want, 0, strings.TrimSpace("alone anybody "+attempt[2]+" (outcome unknown) "+attempt[3]))
 		}
 		c.want("DELETE /meters/m", "", 404)
-		audit, err := service{Node: c.n}.Audit(t.Context())
+		audit, err := c.n.service().Audit(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, want, changesOf(audit))
 	})

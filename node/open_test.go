@@ -26,5 +26,5 @@ func TestANodeThatWasOutvotedDoesNotStartAgain(t *testing.T) {
 	_, err = New(c)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, datadir.Outvoted(128).Error())
-	require.ErrorContains(t, CheckDirectory(c.DataDir), datadir.Outvoted(128).Error())
+	require.ErrorContains(t, Config{DataDir: c.DataDir}.CheckDirectory(), datadir.Outvoted(128).Error())
 }

@@ -128,7 +128,7 @@ func TestEqualDisksWithOutliersKeepTheirLeader(t *testing.T) {
 		trickle(t, leader.Node, 100*time.Millisecond)
 		for range 30 {
 			time.Sleep(2 * time.Second)
-			view, err := leader.Cluster(t.Context())
+			view, err := leader.service().Cluster(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, oncelog.Good, view.Health.Tone, view.Health.Advice)
 			require.Equal(t, leader.c.Name, view.Leader)
@@ -241,7 +241,7 @@ func TestALeaderWhosePathDropsJumboFramesHandsOver(t *testing.T) {
 				require.NoError(t, err)
 				for range 5 {
 					time.Sleep(2 * time.Second)
-					view, err := others[0].Cluster(t.Context())
+					view, err := others[0].service().Cluster(t.Context())
 					require.NoError(t, err)
 					require.Contains(t, view.Health.Advice, "full ones are dropped between "+leader.c.Name+" and the other nodes")
 				}
@@ -277,7 +277,7 @@ func TestTheAdviceNamesTwoSlowDisks(t *testing.T) {
 		leader.faults.delay.Store(int64(slowWrite))
 		others[0].faults.delay.Store(int64(slowWrite))
 		time.Sleep(8 * time.Second)
-		view, err := others[1].Cluster(t.Context())
+		view, err := others[1].service().Cluster(t.Context())
 		require.NoError(t, err)
 		require.Contains(t, view.Health.Advice, "The disk of "+leader.c.Name+" is slow: a write takes 200 ms")
 		require.Contains(t, view.Health.Advice, "The disk of "+others[0].c.Name+" is slow")

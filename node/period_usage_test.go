@@ -53,7 +53,7 @@ func (s *subscriber) check() []oncelog.Allowance {
 		s.booked = len(s.events)
 	}
 	q := oncelog.MeterQuery{Where: []string{"customer=" + s.name}, Usage: true}
-	totals, err := s.MeterTotals(s.t.Context(), "wallet", q, oncelog.Linearizable)
+	totals, err := s.local().MeterTotals(s.t.Context(), "wallet", q, oncelog.Linearizable)
 	require.NoError(s.t, err)
 	allowances := totals.Rows[0].Balance.Allowances
 	for _, a := range allowances {

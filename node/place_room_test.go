@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -15,7 +16,7 @@ func TestAFullBackupLeavesTheDiskToPublishers(t *testing.T) {
 	t.Parallel()
 	to := t.TempDir()
 	c := aloneWith(t, place.Directory(to))
-	free, _, err := DiskRoom(to)
+	free, _, err := datadir.DiskRoom(to)
 	require.NoError(t, err)
 	c.DiskReserve = int64(free) * 2 // far from the limit, because other tests use this disk too
 	n, err := New(c)

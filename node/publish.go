@@ -13,17 +13,20 @@ import (
 	"github.com/oncelog/oncelog/node/internal/ingest"
 )
 
-// Publish stores one event and returns its receipt. If a limit refuses the event, it returns an
-// [oncelog.ErrOverLimit] along with the receipt. See [Node.PublishBatch] for the other errors.
+// Publish stores one event, and returns its receipt once a quorum has the event on disk. If a limit refuses the event,
+// it returns an [oncelog.ErrOverLimit] along with the receipt. [Node.Client] has all other calls, and also retries them.
+//
+// Publish waits until ctx ends, but no longer than [Config.RequestTimeout]. After an [oncelog.ErrOutcomeUnknown], the
+// event may have been stored. After an [oncelog.ErrInvalid], [oncelog.ErrTooLarge], [oncelog.ErrQueueFull],
+// [oncelog.ErrDiskFull] or [oncelog.ErrNotApplied], it wasn't. Retrying is always safe.
 func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, error) {
 	e, err := wire.Checked(e)
 	if err != nil {
 		return oncelog.Receipt{}, err
 	}
 	receipts, err := n.publish(ctx, []oncelog.Event{e})
-	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok && invalid.Fields[0].Pointer != "/0/topic" {
-		// A single event isn't in an array, so "/0/payload" becomes "/payload". The error for too many topics
-		// keeps its "/0/topic", because programs may compare that pointer.
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		// A single event isn't in an array, so "/0/payload" becomes "/payload".
 		err = &oncelog.ValidationError{Fields: wire.ErrorsByEvent(invalid.Fields)[0], Check: invalid.Check}
 	}
 	if err != nil {
@@ -35,23 +38,13 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	return receipts[0], nil
 }
 
-// PublishBatch stores events. Once a quorum has them on disk, it returns one receipt per event, in
-// the same order. A batch can have up to [oncelog.MaxBatchEvents] events with
-// [oncelog.MaxBodyBytes] of payload. PublishBatch removes white space between the tokens of a
-// payload. A new event that doesn't match its topic's [oncelog.Schema] is invalid, and so is one
-// with [oncelog.Limits] that can't be applied, or with a timestamp that [oncelog.RetentionRule.KeepKeys] rules out.
-// An event that exceeds a limit doesn't stop the batch: its receipt has the status [oncelog.Refused].
-//
-// PublishBatch waits until ctx ends, but no longer than [Config.RequestTimeout]. After an
-// [oncelog.ErrOutcomeUnknown], the events may have been stored. After an [oncelog.ErrInvalid],
-// [oncelog.ErrTooLarge], [oncelog.ErrQueueFull], [oncelog.ErrDiskFull] or [oncelog.ErrNotApplied],
-// none of them was stored. Retrying is always safe.
-func (n *Node) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+// PublishBatch is like Publish, but validates the events first.
+func (s service) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	checked, err := wire.CheckedBatch(events)
 	if err != nil {
 		return nil, err
 	}
-	return n.publish(ctx, checked)
+	return s.publish(ctx, checked)
 }
 
 // publish is PublishBatch for events whose fields are valid.

@@ -1,9 +1,7 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"iter"
 	"log/slog"
 	"testing"
 	"time"
@@ -11,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/node/internal/membership"
@@ -20,17 +17,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
-
-// log contains the methods that a publishing and reading program needs. Both an embedded node and a
-// client of a remote cluster implement it.
-type log interface {
-	Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, error)
-	PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
-	Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error]
-	Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error)
-}
-
-var _ = []log{(*Node)(nil), (*client.Client)(nil)}
 
 // publisherOnly returns a node with an empty log, and only the parts that check events. The test adds a proposer.
 func publisherOnly(t *testing.T) *Node {
@@ -73,7 +59,7 @@ func TestAStopStoresWhatWasPromised(t *testing.T) {
 	requireStored := func(t *testing.T, n *Node, nodes uint64) {
 		t.Helper()
 		awaitReady(t, n)
-		stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+		stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, nodes*batches*size, stats.Unique)
 	}

@@ -17,33 +17,24 @@ import (
 // Events yields the stored events that q selects, up to the last event that existed when the
 // iteration began. An error also ends the iteration: an [oncelog.ErrUnavailable] if c requests a
 // linearizable read and no quorum replied in time.
-func (n *Node) Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+func (s service) Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
-		if err := n.prepare(ctx, c); err != nil {
+		if err := s.prepare(ctx, c); err != nil {
 			yield(oncelog.Record{}, err)
 			return
 		}
-		n.aggregations.Events(ctx, q)(yield)
+		s.aggregations.Events(ctx, q)(yield)
 	}
 }
 
-// Event returns the event at a position. The error is an [oncelog.ErrNotFound] if the log has no
-// such event, an [oncelog.ErrTrimmed] if retention removed it, or an [oncelog.ErrErased].
-func (n *Node) Event(ctx context.Context, id uint64) (oncelog.Record, error) {
-	r, err := n.find(ctx, oncelog.Query{After: id - 1, Before: id + 1}, id)
-	if isGone(err) && n.IsErased(id) {
-		err = oncelog.ErrErased
-	}
-	return r, err
-}
-
-// EventByKey returns the event with a topic and an event_id. The errors are those of [Node.Event].
-func (n *Node) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
+// EventByKey returns the event with a topic and an event_id. The error is an [oncelog.ErrNotFound] if the log
+// has no such event, an [oncelog.ErrTrimmed] if retention removed it, or an [oncelog.ErrErased].
+func (s service) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
 	if key.EventID == "" { // The query would select any event of the topic.
 		return oncelog.Record{}, oncelog.ErrNotFound
 	}
-	r, err := n.find(ctx, oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID}, 1)
-	if isGone(err) && n.isErasedKey(key) {
+	r, err := s.find(ctx, oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID})
+	if isGone(err) && s.isErasedKey(key) {
 		err = oncelog.ErrErased
 	}
 	return r, err
@@ -55,27 +46,27 @@ func isGone(err error) bool {
 }
 
 // find returns the event that q selects. If there is none, find repeats the query with
-// [oncelog.Query.Whole] set to whole, which fails if retention removed the event.
-func (n *Node) find(ctx context.Context, q oncelog.Query, whole uint64) (oncelog.Record, error) {
+// [oncelog.Query.Whole], which fails if retention removed the event.
+func (s service) find(ctx context.Context, q oncelog.Query) (oncelog.Record, error) {
 	q.Limit = 1
-	for record, err := range n.Events(ctx, q, oncelog.Linearizable) {
+	for record, err := range s.Events(ctx, q, oncelog.Linearizable) {
 		return record, err
 	}
-	q.Whole = whole
-	for record, err := range n.Events(ctx, q, oncelog.Stale) {
+	q.Whole = 1
+	for record, err := range s.Events(ctx, q, oncelog.Stale) {
 		return record, err
 	}
 	return oncelog.Record{}, oncelog.ErrNotFound
 }
 
 // Stats returns the log's counters and this node's progress.
-func (n *Node) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error) {
-	if err := n.prepare(ctx, c); err != nil {
+func (s service) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error) {
+	if err := s.prepare(ctx, c); err != nil {
 		return oncelog.Stats{}, err
 	}
-	s, digest := n.group.FSM.State()
-	stats := n.newStats(s.Applied, s.Counters, s.Retained)
-	stats.Topics = s.Topics
+	state, digest := s.group.FSM.State()
+	stats := s.newStats(state.Applied, state.Counters, state.Retained)
+	stats.Topics = state.Topics
 	stats.Digest = digest.String()
 	return stats, nil
 }

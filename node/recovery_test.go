@@ -202,7 +202,7 @@ func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
 				awaitSameState(t, nodes)
 				last, lost := nodes[0], nodes[1:]
 				require.NoError(t, last.Close())
-				require.NoError(t, lost[0].SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
+				require.NoError(t, lost[0].service().SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
 				for _, n := range lost {
 					require.NoError(t, n.Close())
 				}
@@ -227,7 +227,7 @@ func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
 					require.ErrorContains(t, err, "given up by a recovery")
 				}
 				for _, n := range cluster {
-					stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+					stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 					require.NoError(t, err)
 					require.EqualValues(t, 10, stats.Unique)
 					awaitLostChanges(t, n, "set the default retention rule to 1000 events") // the survivor missed it
@@ -300,7 +300,7 @@ func TestTheFirstClaimAfterARecovery(t *testing.T) {
 		n, err := New(c)
 		require.NoError(t, err)
 		awaitReady(t, n)
-		_, err = n.PublishBatch(t.Context(), keyed(0, 10))
+		_, err = n.service().PublishBatch(t.Context(), keyed(0, 10))
 		require.NoError(t, err)
 		_, _, err = n.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{})
 		require.NoError(t, err)

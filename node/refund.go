@@ -11,14 +11,6 @@ import (
 	"github.com/oncelog/oncelog/node/internal/metering"
 )
 
-// Refund takes back what a stored event has charged, at most once. [oncelog.Refund] describes the rule and the errors.
-func (n *Node) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundReceipt, error) {
-	if err := r.Validate(); err != nil {
-		return oncelog.RefundReceipt{}, err
-	}
-	return service{Node: n}.RefundAs(ctx, r, func(*oncelog.Meter) error { return nil })
-}
-
 // RefundAs serves POST /refunds.
 func (s service) RefundAs(
 	ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error,
@@ -66,7 +58,7 @@ func (n *Node) checkRefund(ctx context.Context, refund oncelog.Event) error {
 
 // publishRefund publishes a refund without limits, because a refusal would use up its key.
 func (n *Node) publishRefund(ctx context.Context, r *metering.Refunding, refund oncelog.Event) (receipt oncelog.RefundReceipt, _ error) {
-	receipts, err := n.PublishBatch(ctx, []oncelog.Event{refund})
+	receipts, err := n.service().PublishBatch(ctx, []oncelog.Event{refund})
 	if err != nil {
 		return receipt, err
 	}

@@ -78,7 +78,7 @@ func (s *refundStory) tell(without []oncelog.Key) {
 			s.createMeter()
 		case step == 2:
 			change := oncelog.MeterChange{Where: s.conditions(), Aliases: s.aliases(m.Sum), Topics: []string{s.topic("*")}}
-			_, err := s.n.ChangeMeter(s.t.Context(), m.Name, change)
+			_, err := s.n.local().ChangeMeter(s.t.Context(), m.Name, change)
 			require.NoError(s.t, err)
 		case slices.Contains(m.By, "customer") && step == 3 && m.IsBalance():
 			s.forget(m.Name)
@@ -95,7 +95,7 @@ func (s *refundStory) tell(without []oncelog.Key) {
 }
 
 func (s *refundStory) forget(meter string) {
-	_, err := s.n.ForgetRows(s.t.Context(), meter, []string{"customer=acme"})
+	_, err := s.n.local().ForgetRows(s.t.Context(), meter, []string{"customer=acme"})
 	require.NoError(s.t, err)
 }
 
@@ -121,7 +121,7 @@ func (s *refundStory) createMeter() {
 		m.Window = s.oneOf("", "hour", "day")
 		m.Also = oncelog.MeterFunctions{Sum: s.upTo(2, "ms", "data.cost"), Max: s.upTo(1, "ms")}
 	}
-	_, _, err := s.n.CreateMeter(s.t.Context(), m)
+	_, _, err := s.n.service().CreateMeter(s.t.Context(), m)
 	require.NoError(s.t, err)
 	awaitMeter(s.t, s.n, m.Name)
 	s.meters = append(s.meters, m)
@@ -156,7 +156,7 @@ func (s *refundStory) refundSome(outcomes map[string]int) (undone []oncelog.Key)
 	ctx, left := s.t.Context(), s.totals()
 	for _, i := range s.random.Perm(len(s.events))[:len(s.events)*3/4] {
 		r, last := oncelog.Refund{Key: s.events[i], To: s.topic("refund")}, s.n.group.Store.LastID()
-		receipt, err := s.n.Refund(ctx, r)
+		receipt, err := s.n.local().Refund(ctx, r)
 		switch {
 		case err == nil:
 			outcomes["refunded"]++
@@ -184,10 +184,10 @@ func (s *refundStory) refundSome(outcomes map[string]int) (undone []oncelog.Key)
 
 func (s *refundStory) checkStored(r oncelog.Refund, receipt oncelog.RefundReceipt) {
 	require.Empty(s.t, receipt.Warnings, "seed %d", s.seed)
-	refund, err := s.n.Event(s.t.Context(), receipt.ID)
+	refund, err := s.n.local().Event(s.t.Context(), receipt.ID)
 	require.NoError(s.t, err)
 	require.NotContains(s.t, string(refund.Payload), "private", "seed %d", s.seed)
-	again, err := s.n.Refund(s.t.Context(), r)
+	again, err := s.n.local().Refund(s.t.Context(), r)
 	require.NoError(s.t, err)
 	receipt.Status = oncelog.Duplicate
 	require.Equal(s.t, receipt, again, "seed %d", s.seed)
@@ -204,7 +204,7 @@ func (s *refundStory) number(text string) *big.Rat {
 }
 
 func (s *refundStory) rows(name string) []oncelog.Row {
-	totals, err := s.n.MeterTotals(s.t.Context(), name, oncelog.MeterQuery{Also: true}, oncelog.Linearizable)
+	totals, err := s.n.local().MeterTotals(s.t.Context(), name, oncelog.MeterQuery{Also: true}, oncelog.Linearizable)
 	require.NoError(s.t, err)
 	return totals.Rows
 }

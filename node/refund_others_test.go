@@ -99,7 +99,7 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		require.Contains(t, refund("r1"), "stored map[wallet:10]")
 		require.Contains(t, refund("download"), "may not make this refund")
 		require.Contains(t, refund("call"), "charged nothing")
-		_, err := c.n.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1, 2}}, "test")
+		_, err := c.n.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1, 2}}, "test")
 		require.NoError(t, err)
 		require.Contains(t, refund("r1"), "duplicate")
 		require.Contains(t, refund("r2"), "is gone")
@@ -116,12 +116,12 @@ func TestARefundKeepsARowForgottenInAMeterThatItsTokenMayNotRead(t *testing.T) {
 		c.store("usage", "r1", `{"customer":"acme","usd":10}`)
 		c.store("usage", "download", `{"customer":"acme","usd":1,"bytes":5}`)
 		c.store("usage", "other", `{"customer":"bolt","usd":10}`)
-		_, err := c.n.ForgetRows(t.Context(), "hidden", []string{"customer=acme"})
+		_, err := c.n.local().ForgetRows(t.Context(), "hidden", []string{"customer=acme"})
 		require.NoError(t, err)
 
 		require.Contains(t, refund("other"), "stored map[wallet:10]")
 		require.Contains(t, refund("r1"), "may not make this refund")
-		_, err = c.n.Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "download"}})
+		_, err = c.n.local().Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "download"}})
 		require.ErrorContains(t, err, "has forgotten this charge")
 	})
 }
@@ -131,7 +131,7 @@ func TestACanceledChargeThatIsGoneIsKnownWithoutAReadableMeter(t *testing.T) {
 	withBillingToken(t, []oncelog.Meter{{Name: "hidden", Topics: []string{"*"}, Sum: "usd"}}, func(c till, refund func(string) string) {
 		c.store("usage", "r1", `{"usd":10}`)
 		c.store("usage", "r1/cancel", `{"usd":-10}`)
-		_, err := c.n.Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "test")
+		_, err := c.n.service().Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "test")
 		require.NoError(c.t, err)
 		require.Contains(c.t, refund("r1"), "duplicate")
 	})
@@ -152,7 +152,7 @@ func TestMetersThatLoseNothingAreNotSearched(t *testing.T) {
 		require.NoError(c.t, err)
 		_, err = c.n.asCluster().Propose(c.t.Context(), raftfsm.NewCreateMeter(counting))
 		require.NoError(c.t, err)
-		_, err = c.n.Refund(c.t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "r2"}})
+		_, err = c.n.local().Refund(c.t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "r2"}})
 		require.NoError(c.t, err)
 	})
 }

@@ -302,7 +302,9 @@ func TestARefundSaysWhyItFails(t *testing.T) {
 		require.NoError(c.t, err)
 		_, err = c.n.asCluster().Propose(c.t.Context(), raftfsm.NewCreateMeter(counting))
 		require.NoError(c.t, err)
-		_, err = c.n.Refund(c.t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "r2"}})
+		// A client would retry until the meter is ready.
+		refund := oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "r2"}}
+		_, err = c.n.service().RefundAs(c.t.Context(), refund, func(*oncelog.Meter) error { return nil })
 		require.ErrorIs(c.t, err, oncelog.ErrNotReady)
 	})
 }
@@ -326,10 +328,10 @@ func TestRefundsOutliveTheirEventsAndKeys(t *testing.T) {
 			era[i] = usageEvent(strconv.Itoa(i), "acme", 0, "")
 			era[i].Topic = "refund"
 		}
-		_, err := c.n.PublishBatch(c.t.Context(), era)
+		_, err := c.n.service().PublishBatch(c.t.Context(), era)
 		require.NoError(c.t, err)
 		const day = 24 * time.Hour
-		require.NoError(c.t, c.n.SetRetention(c.t.Context(), oncelog.RetentionRule{Topic: "refund", MaxAge: day, KeepKeys: 2 * day}))
+		require.NoError(c.t, c.n.service().SetRetention(c.t.Context(), oncelog.RetentionRule{Topic: "refund", MaxAge: day, KeepKeys: 2 * day}))
 		for range 3 {
 			require.NoError(c.t, c.n.config.TestClock.Advance(c.t.Context(), 10*day))
 		}

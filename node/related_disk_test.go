@@ -30,7 +30,7 @@ func TestDismissAndUnfenceReportAFailedWrite(t *testing.T) {
 		require.NoError(t, old.Close())
 
 		restored := startRestored(t, copied)
-		require.NoError(t, restored.SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
+		require.NoError(t, restored.service().SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
 		old.restart()
 		const change = "set the default retention rule to 1000 events"
 		view := awaitLostChanges(t, old.Node, change)
@@ -39,11 +39,11 @@ func TestDismissAndUnfenceReportAFailedWrite(t *testing.T) {
 
 		awaitJournal(t, old.Node)
 		blockIdentityFile(t, old.c.DataDir)
-		_, err := old.Dismiss(t.Context(), []string{view.LostChanges[0].ID})
+		_, err := old.service().Dismiss(t.Context(), []string{view.LostChanges[0].ID})
 		require.ErrorContains(t, err, "couldn't save the change")
 
 		blockIdentityFile(t, restored.c.DataDir)
-		_, err = restored.Unfence(t.Context(), true)
+		_, err = restored.service().Unfence(t.Context(), true)
 		require.ErrorContains(t, err, "couldn't save the change")
 	})
 }

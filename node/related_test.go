@@ -20,7 +20,7 @@ import (
 // backUp returns a backup of a node's log.
 func backUp(t *testing.T, n *Node) *backup.File {
 	t.Helper()
-	content, _, err := n.Backup(t.Context(), oncelog.Linearizable)
+	content, _, err := n.service().Backup(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "backup")
 	_, _, err = backup.Save(t.Context(), path, content)
@@ -69,7 +69,7 @@ func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
 				requireStored(t, nodes[0].Node, "before the backup")
 				copied := backUp(t, nodes[0].Node)
 				requireStored(t, nodes[0].Node, "after the backup")
-				require.NoError(t, nodes[0].SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
+				require.NoError(t, nodes[0].service().SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
 				for _, n := range nodes {
 					require.NoError(t, n.Close())
 				}
@@ -95,11 +95,11 @@ func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
 				requireStored(t, restored, "later")
 				awaitLostChanges(t, restored, "set the default retention rule to 1000 events")
 				require.Eventually(t, func() bool { return nodes[1].group.Store.Progress().Unique == 2 }, time.Minute, 10*time.Millisecond)
-				for r, err := range nodes[1].Events(t.Context(), oncelog.Query{After: 1}, oncelog.Stale) {
+				for r, err := range nodes[1].service().Events(t.Context(), oncelog.Query{After: 1}, oncelog.Stale) {
 					require.NoError(t, err)
 					requireStored(t, restored, r.EventID)
 				}
-				stats, err := restored.Stats(t.Context(), oncelog.Linearizable)
+				stats, err := restored.service().Stats(t.Context(), oncelog.Linearizable)
 				require.NoError(t, err)
 				require.EqualValues(t, 4, stats.Unique)
 			})
@@ -112,7 +112,7 @@ func awaitLostChanges(t *testing.T, n *Node, texts ...string) (view oncelog.Clus
 	t.Helper()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		var err error
-		view, err = n.Cluster(t.Context())
+		view, err = n.service().Cluster(t.Context())
 		require.NoError(c, err)
 		var got []string
 		for _, change := range view.LostChanges {
@@ -134,7 +134,7 @@ func TestAnErasureInALogThatYieldsIsNotLostInSilence(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, old.Close()) })
 		old.c.HTTPAddr, old.c.RaftAddr, old.c.GossipAddr = old.Addr(), old.raftAddr(), old.GossipAddr()
 		requireStored(t, old.Node, "a secret")
-		require.NoError(t, old.SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000})) // both logs have this
+		require.NoError(t, old.service().SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000})) // both logs have this
 		copied := backUp(t, old.Node)
 		requireStored(t, old.Node, "after the backup")
 		require.NoError(t, old.Close())
@@ -144,7 +144,7 @@ func TestAnErasureInALogThatYieldsIsNotLostInSilence(t *testing.T) {
 		require.NoError(t, err)
 		restored := start(t, c)
 		awaitReady(t, restored)
-		_, err = restored.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "ann")
+		_, err = restored.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "ann")
 		require.NoError(t, err)
 
 		old.restart()
@@ -186,7 +186,7 @@ func TestABackupRestoredBesideItsClusterNeedsAName(t *testing.T) {
 			require.NoError(t, err)
 			n := start(t, c)
 			if name == "" {
-				_, err := n.Stats(t.Context(), oncelog.Linearizable)
+				_, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 				require.ErrorIs(t, err, oncelog.ErrUnavailable, "a client may know a later event")
 				awaitRefused(t, n)
 			} else {
@@ -231,7 +231,7 @@ func TestTheFirstNodeReturnsEarlyWithAnEmptyDisk(t *testing.T) {
 		require.Eventually(t, func() bool { return first.guard.Err(oncelog.ErrNotApplied) != nil }, time.Minute, 10*time.Millisecond)
 		require.Contains(t, awaitRefused(t, first.Node), "--after 0 --output json")
 		requireStored(t, others[0].Node, "b")
-		stats, err := others[1].Stats(t.Context(), oncelog.Linearizable)
+		stats, err := others[1].service().Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		require.EqualValues(t, 2, stats.Unique)
 	})
@@ -309,7 +309,7 @@ func TestTwoLogsThatHaveAcceptedEventsReportEachOther(t *testing.T) {
 		logs[0].gossip.Introduce(logs[1].GossipAddr())
 		for _, n := range logs {
 			testenv.Eventually(t, func() bool {
-				c, err := n.Cluster(t.Context())
+				c, err := n.service().Cluster(t.Context())
 				require.NoError(t, err)
 				return strings.Contains(c.SecondLog, "--after 1 --output json") && c.Health.Tone == oncelog.Bad
 			}, time.Minute, 100*time.Millisecond)
@@ -322,7 +322,7 @@ func TestTwoLogsThatHaveAcceptedEventsReportEachOther(t *testing.T) {
 		awaitReady(t, start(t, c))
 		require.NoError(t, logs[1].Close())
 		testenv.Eventually(t, func() bool {
-			c, err := logs[0].Cluster(t.Context())
+			c, err := logs[0].service().Cluster(t.Context())
 			require.NoError(t, err)
 			return c.SecondLog == ""
 		}, time.Minute, 100*time.Millisecond, "two nodes don't remind each other of a log that is gone")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/security"
@@ -80,7 +81,7 @@ func RestoreIfEmpty(ctx context.Context, c Config) error {
 	if c.BackupTo == nil || c.BootstrapExpect != 1 {
 		return fmt.Errorf("%w: restore-if-empty: needs backup-to, and a single node without join addresses", ErrConfig)
 	}
-	if _, cluster, err := Identify(c.DataDir); err != nil || cluster != uuid.Nil {
+	if _, cluster, err := datadir.Identify(c.DataDir); err != nil || cluster != uuid.Nil {
 		return nil // New reports an unusable directory
 	}
 	if hasLog, err := awaitPlace(ctx, c); err != nil || !hasLog {

@@ -60,7 +60,7 @@ func serveCustomers(t *testing.T, n *Node, name string) {
 	secret.Payload = []byte(`{"password":"` + password + `"}`)
 	receipt, err := n.Publish(ctx, secret)
 	require.NoError(t, err)
-	_, err = n.Erase(ctx, oncelog.Erasure{IDs: []uint64{receipt.ID}}, "")
+	_, err = n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{receipt.ID}}, "")
 	require.NoError(t, err)
 
 	_, _, err = n.consumers.PutConsumer(ctx, "billing", oncelog.ConsumerSettings{})
@@ -117,7 +117,7 @@ func loseAllMachinesTwice(t *testing.T, to place.Place) {
 
 		publishNew(t, n, name, "after the "+name)
 		var read []string
-		for r, err := range n.Events(t.Context(), reader, oncelog.Linearizable) {
+		for r, err := range n.service().Events(t.Context(), reader, oncelog.Linearizable) {
 			require.NoError(t, err)
 			read = append(read, r.EventID)
 		}
@@ -374,7 +374,7 @@ func TestAnInterruptedRestoreCanBeRepeated(t *testing.T) {
 	}
 	_, err := Restore(ctx, c)
 	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, CheckDirectory(killed), "run it again")
+	require.ErrorContains(t, Config{DataDir: killed}.CheckDirectory(), "run it again")
 
 	// Nothing is removed from a directory into which someone has put a file.
 	notes := filepath.Join(killed, "notes")

@@ -58,27 +58,27 @@ func (n *Node) checkSchemas(ctx context.Context, events []oncelog.Event) error {
 
 // Schemas returns all schemas, sorted by topic. Like the other methods for schemas, it returns an
 // [oncelog.ErrNotReady] while a node runs a version without them.
-func (n *Node) Schemas(ctx context.Context) ([]oncelog.Schema, error) { return n.schemas.All(ctx) }
+func (s service) Schemas(ctx context.Context) ([]oncelog.Schema, error) { return s.schemas.All(ctx) }
 
 // Schema returns the schema that was set for a topic, or for a prefix followed by *. The error is an
 // [oncelog.ErrNotFound] if there is none.
-func (n *Node) Schema(ctx context.Context, topic string) (oncelog.Schema, error) {
-	return n.schemas.Get(ctx, topic)
+func (s service) Schema(ctx context.Context, topic string) (oncelog.Schema, error) {
+	return s.schemas.Get(ctx, topic)
 }
 
 // SetSchema adds or replaces a schema. It returns the names of the nodes that haven't applied the
 // change within 3 s. The error is an [oncelog.ErrInvalid] if the schema is invalid, and an
 // [oncelog.ErrRefused] if there are already [oncelog.MaxSchemas].
-func (n *Node) SetSchema(ctx context.Context, s oncelog.Schema) (pending []string, err error) {
-	return n.schemas.Set(ctx, s)
+func (s service) SetSchema(ctx context.Context, schema oncelog.Schema) (pending []string, err error) {
+	return s.schemas.Set(ctx, schema)
 }
 
 // SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks,
 // such as a misspelled keyword.
-func (*Node) SchemaWarnings(document []byte) []oncelog.Warning { return schema.Warnings(document) }
+func (service) SchemaWarnings(document []byte) []oncelog.Warning { return schema.Warnings(document) }
 
 // RemoveSchema removes a schema. It returns the names of the nodes that haven't applied the change
 // within 3 s. The error is an [oncelog.ErrNotFound] if there is no such schema.
-func (n *Node) RemoveSchema(ctx context.Context, topic string) (pending []string, err error) {
-	return n.schemas.Remove(ctx, topic)
+func (s service) RemoveSchema(ctx context.Context, topic string) (pending []string, err error) {
+	return s.schemas.Remove(ctx, topic)
 }

@@ -17,19 +17,19 @@ func TestTheGoAPIChecksSchemas(t *testing.T) {
 	_, err := n.Publish(ctx, old)
 	require.NoError(t, err)
 
-	_, err = n.SetSchema(ctx, oncelog.Schema{Topic: old.Topic, Document: []byte(`{"type":"thing"}`)})
+	_, err = n.service().SetSchema(ctx, oncelog.Schema{Topic: old.Topic, Document: []byte(`{"type":"thing"}`)})
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 	s := oncelog.Schema{Topic: old.Topic, Document: []byte(`{"required": ["missing"]}`)}
-	pending, err := n.SetSchema(ctx, s)
+	pending, err := n.service().SetSchema(ctx, s)
 	require.NoError(t, err)
 	require.Empty(t, pending)
-	all, err := n.Schemas(ctx)
+	all, err := n.service().Schemas(ctx)
 	require.NoError(t, err)
 	require.Equal(t, []oncelog.Schema{s}, all)
 
 	_, err = n.Publish(ctx, someEvent("new"))
 	require.EqualError(t, err, "not an event: /payload/missing is required")
-	_, err = n.PublishBatch(ctx, []oncelog.Event{old, someEvent("new")})
+	_, err = n.service().PublishBatch(ctx, []oncelog.Event{old, someEvent("new")})
 	require.EqualError(t, err, "not an event: /1/payload/missing is required")
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
@@ -44,13 +44,13 @@ func TestTheGoAPIChecksSchemas(t *testing.T) {
 		require.Equal(t, oncelog.Receipt{Key: old.Key(), Status: oncelog.Duplicate, ID: 1, Erased: isErased}, receipt)
 	}
 	requireDuplicate(false)
-	_, err = n.Erase(ctx, oncelog.Erasure{IDs: []uint64{1}}, "")
+	_, err = n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{1}}, "")
 	require.NoError(t, err)
 	requireDuplicate(true)
 
-	_, err = n.RemoveSchema(ctx, old.Topic)
+	_, err = n.service().RemoveSchema(ctx, old.Topic)
 	require.NoError(t, err)
-	_, err = n.RemoveSchema(ctx, old.Topic)
+	_, err = n.service().RemoveSchema(ctx, old.Topic)
 	require.ErrorIs(t, err, oncelog.ErrNotFound)
 	_, err = n.Publish(ctx, someEvent("new"))
 	require.NoError(t, err)
@@ -67,5 +67,5 @@ func TestTheLimitOfTopicsKeepsItsPointer(t *testing.T) {
 	require.NoError(t, err)
 	e.Topic = "another"
 	_, err = n.Publish(t.Context(), e)
-	require.ErrorContains(t, err, "not an event: /0/topic ")
+	require.ErrorContains(t, err, "not an event: /topic ")
 }

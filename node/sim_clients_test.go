@@ -102,7 +102,7 @@ func (c *simClients) read(ctx context.Context, m *machine, id string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	r, err := n.EventByKey(ctx, oncelog.Key{Topic: someEvent(id).Topic, EventID: id})
+	r, err := n.service().EventByKey(ctx, oncelog.Key{Topic: someEvent(id).Topic, EventID: id})
 	if m.node.Load() != n { // the response never left the machine
 		return
 	}
@@ -155,7 +155,7 @@ func (c *simClients) probe(ctx context.Context, m *machine) error {
 	if err := c.publish(ctx, m, fmt.Sprint("probe of ", m, " at ", time.Now().UnixNano())); err != nil {
 		return err
 	}
-	_, err := m.node.Load().Stats(ctx, oncelog.Linearizable)
+	_, err := m.node.Load().service().Stats(ctx, oncelog.Linearizable)
 	return err
 }
 
@@ -172,7 +172,7 @@ func (c *simClients) requireNothingLost() {
 
 func (c *simClients) requireEventsOn(m *machine) {
 	t, stored := c.w.t, make(map[string]uint64)
-	for r, err := range m.node.Load().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
+	for r, err := range m.node.Load().service().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		require.Zero(t, stored[r.EventID], "%s has %q twice", m, r.EventID)
 		stored[r.EventID] = r.ID

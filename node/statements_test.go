@@ -42,20 +42,20 @@ func berlinWallet(name string, after *uint64) oncelog.Meter {
 
 func (b bookkeeper) create(name string, after *uint64) {
 	b.t.Helper()
-	_, _, err := b.CreateMeter(b.t.Context(), berlinWallet(name, after))
+	_, _, err := b.service().CreateMeter(b.t.Context(), berlinWallet(name, after))
 	require.NoError(b.t, err)
 	awaitMeter(b.t, b.Node, name)
 }
 
 func (b bookkeeper) book(events ...oncelog.Event) {
 	b.t.Helper()
-	_, err := b.PublishBatch(b.t.Context(), events)
+	_, err := b.service().PublishBatch(b.t.Context(), events)
 	require.NoError(b.t, err)
 }
 
 func (b bookkeeper) statement(name, month string) oncelog.Statement {
 	b.t.Helper()
-	s, err := b.MeterStatement(b.t.Context(), name, oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
+	s, err := b.local().MeterStatement(b.t.Context(), name, oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
 	require.NoError(b.t, err)
 	s.Log = "" // a restore changes it
 	return s
@@ -63,7 +63,7 @@ func (b bookkeeper) statement(name, month string) oncelog.Statement {
 
 func (b bookkeeper) history(customer string, q oncelog.HistoryQuery) (oncelog.BalanceHistory, error) {
 	q.Where = []string{"customer=" + customer}
-	return b.MeterHistory(b.t.Context(), "wallet", q, oncelog.Linearizable)
+	return b.local().MeterHistory(b.t.Context(), "wallet", q, oncelog.Linearizable)
 }
 
 func (b bookkeeper) number(text string) int {
@@ -112,7 +112,7 @@ func TestTheMonthsOfOneCustomer(t *testing.T) {
 		require.Equal(t, want, fmt.Sprint(s.Closed, s.After, s.Through, s.Rows), month)
 	}
 	for _, month := range []string{"2026-09", "March", "2026-13"} {
-		_, err := b.MeterStatement(t.Context(), "wallet", oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
+		_, err := b.local().MeterStatement(t.Context(), "wallet", oncelog.StatementQuery{Month: month}, oncelog.Linearizable)
 		require.ErrorIs(t, err, oncelog.ErrInvalidQuery)
 	}
 }
@@ -175,7 +175,7 @@ func TestStatementsAddUp(t *testing.T) {
 		h, err := b.history(row.By[0].Text, oncelog.HistoryQuery{Order: oncelog.ByIDDescending, Limit: 1})
 		require.NoError(t, err)
 		q := oncelog.MeterQuery{Where: []string{"customer=" + row.By[0].Text}, At: h.Lines[0].Timestamp}
-		totals, err := b.MeterTotals(t.Context(), "wallet", q, oncelog.Linearizable)
+		totals, err := b.local().MeterTotals(t.Context(), "wallet", q, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, totals.Rows[0].Balance.Credit, h.Lines[0].Credit)
 		require.Equal(t, totals.Rows[0].Balance.Amount, h.Lines[0].Balance)
@@ -203,7 +203,7 @@ func (b bookkeeper) requireReconciled(s oncelog.Statement, row oncelog.Statement
 	a := walletMeter.Aggregation()
 	a.Topics, a.By, a.After, a.Before = walletMeter.Topics, nil, s.After, s.Through+1
 	a.Where = append([]string{"customer=" + row.By[0].Text}, a.Where...)
-	totals, err := b.Aggregate(b.t.Context(), a, oncelog.Stale)
+	totals, err := b.local().Aggregate(b.t.Context(), a, oncelog.Stale)
 	require.NoError(b.t, err)
 	require.Equal(b.t, b.number(totals.Rows[0].Values[0].Text), b.number(row.Used)-b.number(row.Refunded))
 
@@ -268,7 +268,7 @@ func TestMonthsOutliveTheirEventsAndTheirCluster(t *testing.T) {
 	require.Equal(t, want, b.statement("wallet", "2026-03"))
 	require.Equal(t, "50", b.statement("wallet", "").Rows[0].ClosingCredit)
 
-	_, err := b.ForgetRows(t.Context(), "wallet", []string{"customer=acme"})
+	_, err := b.local().ForgetRows(t.Context(), "wallet", []string{"customer=acme"})
 	require.NoError(t, err)
 	b.book(usageEvent("back", "acme", 1, ""))
 	require.Equal(t, want.Rows[1:], b.statement("wallet", "2026-03").Rows)
@@ -295,6 +295,6 @@ func TestTheLinesOfAHistory(t *testing.T) {
 	require.Equal(t, topUp+"true", describe("acme", oncelog.HistoryQuery{After: 1, Limit: 1}))
 	require.Equal(t, usage+topUp+"true", describe("acme", oncelog.HistoryQuery{Before: 5, Limit: 2, Order: oncelog.ByIDDescending}))
 	require.Equal(t, "false", describe("nobody", oncelog.HistoryQuery{}))
-	_, err := b.MeterHistory(t.Context(), "wallet", oncelog.HistoryQuery{}, oncelog.Linearizable)
+	_, err := b.local().MeterHistory(t.Context(), "wallet", oncelog.HistoryQuery{}, oncelog.Linearizable)
 	require.ErrorContains(t, err, "one FIELD=VALUE for customer")
 }

@@ -82,7 +82,7 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 	asked := make(chan string, 4)
 	for what, ask := range map[string]func(){
 		"status":     func() { n.status() },
-		"statistics": func() { _, _ = n.Stats(t.Context(), oncelog.Stale) },
+		"statistics": func() { _, _ = n.service().Stats(t.Context(), oncelog.Stale) },
 		"retention":  func() { n.group.FSM.Retention() },
 		"dialling": func() {
 			if conn, err := n.dialer.DialCalls(t.Context(), n.dir.Identity().NodeID); err == nil {
@@ -132,7 +132,7 @@ func TestADiskThatHangsKeepsNoNodeFromStopping(t *testing.T) {
 		c.store = func(o *store.Options) { o.FS = tablesBehind(disk) }
 		n, err := New(c)
 		require.NoError(t, err)
-		_, err = n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a")})
+		_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("a")})
 		require.NoError(t, err)
 		disk.shut()
 		require.ErrorContains(t, n.Close(), "the disk hangs")

@@ -104,7 +104,7 @@ func TestATestClockStaysOutOfOtherClusters(t *testing.T) {
 
 		require.Regexp(t, "^404.*no test clock", postTo(t, production, "/test/clock", `{"by":"1d"}`, nil))
 		require.Regexp(t, "^404.*--temporary", postTo(t, production, "/test/lose-next-reply", `{}`, nil))
-		_, _, err := test.Backup(t.Context(), oncelog.Linearizable)
+		_, _, err := test.service().Backup(t.Context(), oncelog.Linearizable)
 		require.ErrorIs(t, err, oncelog.ErrRefused)
 	})
 }
@@ -140,7 +140,7 @@ func TestAWebhookIsSignedInRealTimeAndDatedByTheTestClock(t *testing.T) {
 		require.Regexp(t, "^200", postTo(t, n, "/inbox/shop", "{}", signature))
 
 		today := oncelog.Aggregation{Query: oncelog.Query{Since: c.TestClock.Now().Add(-time.Minute)}}
-		totals, err := n.Aggregate(t.Context(), today, oncelog.Linearizable)
+		totals, err := n.local().Aggregate(t.Context(), today, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.EqualValues(t, 1, totals.Count)
 	})

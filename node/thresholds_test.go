@@ -29,7 +29,7 @@ func TestThresholdsAreSetShownAndRemoved(t *testing.T) {
 	use("after", 1000)
 
 	var notices []string
-	for r, err := range c.n.Events(t.Context(), oncelog.Query{Topics: []string{"billing"}}, oncelog.Linearizable) {
+	for r, err := range c.n.service().Events(t.Context(), oncelog.Query{Topics: []string{"billing"}}, oncelog.Linearizable) {
 		require.NoError(t, err)
 		n, err := oncelog.ParseNotice(r.Payload)
 		require.NoError(t, err)
@@ -98,7 +98,7 @@ func TestAConditionOnTheGroupFindsACauseAndItsNotice(t *testing.T) {
 		"customer=1.50": `1.50`, "customer=2.50": `"2.50"`, "customer.name=zed": `{"name":"zed"}`, "customer[]=zed": `["zed"]`,
 	} {
 		c.want("POST /publish", usageJSON(condition, `{"tokens":1,"customer":`+customer+`}`, ""), 200)
-		found, err := c.n.Aggregate(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{condition}}}, oncelog.Linearizable)
+		found, err := c.n.local().Aggregate(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{condition}}}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.EqualValues(t, 2, found.Count, condition)
 	}

@@ -19,24 +19,24 @@ const openingTimeout = 5 * time.Second
 //
 // The error is an [oncelog.ErrRefused] if the other log is accepting events. With force, both logs
 // then accept events, and report that.
-func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {
-	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
+func (s service) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {
+	if err := s.checkOpen(oncelog.ErrNotApplied); err != nil {
 		return oncelog.Unfenced{}, err
 	}
-	other, err := n.guard.Lift(force)
+	other, err := s.guard.Lift(force)
 	if err != nil {
 		return oncelog.Unfenced{}, err
 	}
-	if err := n.guard.CheckSaved(); err != nil {
+	if err := s.guard.CheckSaved(); err != nil {
 		return oncelog.Unfenced{}, err
 	}
-	u := oncelog.Unfenced{Cluster: n.dir.Identity().Cluster()}
+	u := oncelog.Unfenced{Cluster: s.dir.Identity().Cluster()}
 	if other != uuid.Nil {
 		u.InsteadOf = other.String()
 	}
 	ctx, cancel := context.WithTimeout(ctx, openingTimeout)
 	defer cancel()
-	u.Accepting = n.guard.Await(ctx) == nil
+	u.Accepting = s.guard.Await(ctx) == nil
 	return u, nil
 }
 
@@ -44,13 +44,13 @@ func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error
 // doesn't need them. This includes all earlier changes of the same logs. Dismiss ignores unknown ids,
 // and returns the changes that remain. The confirmation is on this node's disk when Dismiss returns,
 // and the other nodes copy it.
-func (n *Node) Dismiss(_ context.Context, ids []string) ([]oncelog.LostChange, error) {
-	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
+func (s service) Dismiss(_ context.Context, ids []string) ([]oncelog.LostChange, error) {
+	if err := s.checkOpen(oncelog.ErrNotApplied); err != nil {
 		return nil, err
 	}
-	n.guard.Dismiss(ids)
-	if err := n.guard.CheckSaved(); err != nil {
+	s.guard.Dismiss(ids)
+	if err := s.guard.CheckSaved(); err != nil {
 		return nil, err
 	}
-	return n.guard.Lost(), nil
+	return s.guard.Lost(), nil
 }

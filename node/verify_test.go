@@ -20,7 +20,7 @@ func TestVerifyADirectory(t *testing.T) {
 	require.NoError(t, err)
 	_, err = n.publish(t.Context(), bulky(200, 400))
 	require.NoError(t, err)
-	stats, err := n.Stats(t.Context(), oncelog.Linearizable)
+	stats, err := n.service().Stats(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	_, err = Verify(t.Context(), c.DataDir, nil)
 	require.ErrorIs(t, err, ErrDirectoryInUse)

@@ -67,14 +67,14 @@ func publishFiller(t *testing.T, n *Node, name string) {
 			events[i] = someEvent(fmt.Sprintf("%s-%d-%d", name, batch, i))
 			events[i].Topic, events[i].Payload = "filler", []byte("{}")
 		}
-		_, err := n.PublishBatch(t.Context(), events)
+		_, err := n.service().PublishBatch(t.Context(), events)
 		require.NoError(t, err)
 	}
 }
 
 func erasePosition(t *testing.T, n *Node, id uint64) {
 	t.Helper()
-	_, err := n.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+	_, err := n.service().Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
 	require.NoError(t, err)
 }
 
@@ -275,7 +275,7 @@ func TestAViewAndRetention(t *testing.T) {
 		require.ErrorIs(t, client.NewView(log, oncelog.Query{Whole: 1}, addKey).Read(t.Context(), nil), oncelog.ErrTrimmed)
 
 		// The view is one more place that has what retention has removed.
-		_, err := n.Erase(t.Context(), oncelog.Erasure{Expired: true}, "")
+		_, err := n.service().Erase(t.Context(), oncelog.Erasure{Expired: true}, "")
 		require.NoError(t, err)
 		requireShows(t, view, "b", "c")
 
@@ -347,7 +347,7 @@ func TestAViewWithATokenForOneTopic(t *testing.T) {
 	defer limited.Close()
 	other := someEvent("secret")
 	other.Topic = "salary"
-	_, err = n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), other})
+	_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("a"), someEvent("b"), other})
 	require.NoError(t, err)
 
 	views := []*keysView{

@@ -1,5 +1,4 @@
-// Package pin ties positions and totals to one log. These rules are the same for requests over HTTP
-// and for programs that embed a node, so they live below both, and know neither Raft nor the store.
+// Package pin ties positions and totals to one log. It knows neither HTTP, Raft nor the store.
 //
 // A position refers to an event of one log. When a log is restored from a backup, or continues
 // without a majority of its nodes, its last events may be missing, and other events get their

@@ -39,22 +39,6 @@ func nowOf(l Log) time.Time {
 // rows until it returns, and each row is valid until the next one is yielded.
 type UseTotals = func(totals oncelog.Totals, rows iter.Seq[oncelog.Row]) error
 
-// Aggregate is like [Scan], but returns the totals with all their rows.
-func Aggregate(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
-	var totals oncelog.Totals
-	err := Scan(ctx, l, a, c, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		totals = t
-		for row := range rows {
-			// The scan reuses the slices. Appending to nil keeps an empty slice nil.
-			row.By = append([]oncelog.Value(nil), row.By...)
-			row.Values = append([]oncelog.Value(nil), row.Values...)
-			totals.Rows = append(totals.Rows, row)
-		}
-		return nil
-	})
-	return totals, err
-}
-
 // Scan computes totals with everything that makes them checkable: it fixes the last position, checks
 // the log and the expected count, and adds the permalink and the warnings. Only ctx limits the scan
 // itself.

@@ -163,7 +163,7 @@ func (d *Dir) Announce(addrs ...string) {
 }
 
 // Announced returns the addresses that a directory's running node listens on. The result is empty
-// if the node has an earlier version.
+// if the node is still starting, or its disk was full.
 func Announced(dir string) []string {
 	text, _ := os.ReadFile(filepath.Join(dir, lockFile))
 	return strings.Fields(string(text))

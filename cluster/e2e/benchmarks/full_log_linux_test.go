@@ -20,7 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
-	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -129,7 +129,7 @@ func (s *subject) appendSmallest(b *testing.B, entries int) {
 	}))
 	require.NoError(b, s.Kill())
 	for _, n := range present {
-		_, cluster, err := node.Identify(n.Dir())
+		_, cluster, err := datadir.Identify(n.Dir())
 		require.NoError(b, err)
 		appendOpenings(b, n.Dir(), cluster, entries)
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,17 +41,6 @@ func CheckReceiving(_ context.Context, n *cluster.Node) error {
 // GotACopy reports whether a node has received a copy of the store since its start.
 func GotACopy(t testing.TB, n *cluster.Node) bool {
 	return Metric(t, n, "oncelog_store_snapshots_received_total") > 0
-}
-
-// AwaitCatchUpFromLog waits until the first live node says that an absent one needs no copy.
-func AwaitCatchUpFromLog(t testing.TB, c *cluster.Cluster) {
-	require.NoError(t, c.Await(t.Context(), "an absent node that can catch up", func(ctx context.Context) error {
-		view, err := c.Alive()[0].Client().Cluster(ctx)
-		if err != nil || strings.Contains(view.Health.Advice, "can still catch up from the log") {
-			return err
-		}
-		return fmt.Errorf("the advice is %q", view.Health.Advice)
-	}))
 }
 
 // CheckJoined returns an error unless the leader counts the node as a voter.

@@ -13,10 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
-	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 // SecretTopic is the topic of the events that are erased. Each payload contains SecretMark, which
@@ -25,19 +23,6 @@ const (
 	SecretTopic = "secret"
 	SecretMark  = "Zq8#vK2!xW9$mR4"
 )
-
-// EraseASecret publishes an event with SecretMark, erases it, and waits for the purge.
-func EraseASecret(tb testing.TB, c *cluster.Cluster, log *client.Client) oncelog.Event {
-	tb.Helper()
-	secret := Event(SecretTopic, "1")
-	secret.Payload = fmt.Appendf(nil, `{"password":%q}`, SecretMark)
-	receipt, err := log.Publish(tb.Context(), secret)
-	require.NoError(tb, err)
-	_, err = log.Erase(tb.Context(), oncelog.Erasure{IDs: []uint64{receipt.ID}})
-	require.NoError(tb, err)
-	AwaitPurged(tb, c)
-	return secret
-}
 
 // AwaitPurged waits until all nodes have purged the erased events.
 func AwaitPurged(tb testing.TB, c *cluster.Cluster) {

@@ -154,8 +154,11 @@ func fillStore(t testing.TB, bytes int64) (dir string, events uint64) {
 }
 
 func awaitCopied(t testing.TB, n *node.Node, events uint64, timeout time.Duration) (status oncelog.BackupStatus) {
+	log, err := n.Client()
+	require.NoError(t, err)
+	defer log.Close()
 	testenv.Eventually(t, func() bool {
-		if c, err := n.Cluster(t.Context()); err == nil && c.Backup != nil {
+		if c, err := log.Cluster(t.Context()); err == nil && c.Backup != nil {
 			status = *c.Backup
 		}
 		return status.CopiedThrough == events

@@ -15,8 +15,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
-	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/backup"
+	"github.com/oncelog/oncelog/node/datadir"
 )
 
 // Nightly has the flags of "oncelog backup nightly".
@@ -131,7 +131,7 @@ func (n *Nightly) copy(ctx context.Context, c *console.Console, saved string) er
 // checkRoomForBackup returns an error if a backup would nearly fill the disk. A node often shares
 // that disk, and stops accepting events when only its reserve is left.
 func checkRoomForBackup(dir string, size int64) error {
-	free, reserve, err := node.DiskRoom(dir)
+	free, reserve, err := datadir.DiskRoom(dir)
 	if err != nil {
 		return err
 	}

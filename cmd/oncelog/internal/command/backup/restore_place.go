@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/place/s3"
 )
 
@@ -57,7 +58,7 @@ func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
 	if o.DataDir == "" {
 		return cli.Usagef("--data-dir is required: an empty directory for the new node")
 	}
-	if err := node.CheckName(o.Name); err != nil {
+	if err := datadir.CheckName(o.Name); err != nil {
 		return cli.Usagef("--%w", err)
 	}
 	// An unset variable in a script must not restore everything, or turn a drill into the real thing.

@@ -26,6 +26,7 @@ import (
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/transport"
 )
@@ -39,7 +40,7 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 	if err != nil && !running {
 		return found(FindingFailure, check, "%v", err), false
 	}
-	room, reserve, err := node.DiskRoom(existing(dir))
+	room, reserve, err := datadir.DiskRoom(existing(dir))
 	if err != nil {
 		return found(FindingFailure, check, "%v", err), running
 	}
@@ -47,10 +48,10 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 	if running {
 		return found(result, check, "%s, its node is running, %s", dir, free), true
 	}
-	if name, _, _ := node.Identify(dir); name == "" {
+	if name, _, _ := datadir.Identify(dir); name == "" {
 		return found(result, check, "%s, new, %s", dir, free), false
 	}
-	if has, _ := node.HasJournal(dir); has {
+	if has, _ := datadir.HasJournal(dir); has {
 		return found(result, check, "%s, data of %s with the journal of a crash, which the next start drains, %s",
 			dir, d.node.Name, free), false
 	}
@@ -195,7 +196,7 @@ func (d *doctor) checkPort(ctx context.Context, check, addr string, udp, running
 		return found(FindingFailure, check, "%s: the node is running, but doesn't listen there", addr)
 	case err == nil:
 		return found(FindingOK, check, "%s is free", addr)
-	case errors.Is(err, syscall.EADDRINUSE) && running && node.ListensAt(d.node.DataDir, addr):
+	case errors.Is(err, syscall.EADDRINUSE) && running && datadir.ListensAt(d.node.DataDir, addr):
 		return found(FindingOK, check, "%s is in use by the node", addr)
 	case errors.Is(err, syscall.EADDRINUSE):
 		return found(FindingFailure, check, "%s is in use by another program: choose another port", addr)

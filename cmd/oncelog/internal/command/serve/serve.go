@@ -25,6 +25,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -291,7 +292,7 @@ func foundsCluster(c node.Config) bool {
 	if c.BootstrapExpect <= 1 {
 		return false
 	}
-	_, cluster, err := node.Identify(c.DataDir)
+	_, cluster, err := datadir.Identify(c.DataDir)
 	return err == nil && cluster == uuid.Nil // node.New reports an unusable directory
 }
 

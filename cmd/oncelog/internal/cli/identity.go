@@ -49,12 +49,6 @@ func (i *Identity) HasAuthority() bool {
 	return cmp.Or(i.CAFile, os.Getenv(CAFileVariable), secret) != ""
 }
 
-// HasToken reports whether the command sends a token.
-func (i *Identity) HasToken() bool {
-	secret := cmp.Or(i.SecretFile, os.Getenv(SecretFileVariable), os.Getenv(SecretVariable))
-	return cmp.Or(i.TokenFile, os.Getenv(TokenFileVariable), os.Getenv(TokenVariable), secret) != ""
-}
-
 // ClientOptions returns the options for a client.
 func (i *Identity) ClientOptions() (options []client.Option, err error) {
 	secrets, err := i.Secrets()

@@ -50,21 +50,6 @@ func (e *exporter) isBucketCurrent(ctx context.Context) (bool, error) {
 	return slices.Equal(names, []string{e.state.File.Name}), err
 }
 
-// noticeMissing calls OnMissing if the last file is gone.
-func (e *exporter) noticeMissing() error {
-	if e.OnMissing == nil {
-		return nil
-	}
-	newest, _, err := e.newestFile()
-	if err != nil {
-		return err
-	}
-	if newest.first < e.state.File.First {
-		e.OnMissing(e.state.File.Name)
-	}
-	return nil
-}
-
 // checkOverlap returns an error if the bucket's newest file has events of the directory's later files. That
 // happens if another machine has resumed the export while this one still had a file to move.
 func (e *exporter) checkOverlap(ctx context.Context) error {

@@ -55,8 +55,6 @@ type Options struct {
 	// exported files, the run calls OnSplit with the earlier place.
 	Place   string
 	OnSplit func(earlier string)
-	// OnMissing, unless it's nil, is called if the last file is neither in the directory nor in the bucket.
-	OnMissing func(name string)
 	// FileSize is the most bytes that a file holds before compression. A larger event gets a file
 	// of its own.
 	FileSize uint64
@@ -180,9 +178,6 @@ func (e *exporter) prepare(ctx context.Context) error {
 	}
 	if renamed {
 		e.OnFile(e.state.File)
-	}
-	if err := e.noticeMissing(); err != nil {
-		return err
 	}
 	if err := e.checkOverlap(ctx); err != nil {
 		return err

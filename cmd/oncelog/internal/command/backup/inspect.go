@@ -52,7 +52,7 @@ times are in UTC, and work as the --until of a restore.`,
 			}
 			if info, err := os.Stat(path); err == nil && info.IsDir() {
 				err := inspectPlace(ctx, c, output, place.Directory(path))
-				if !errors.Is(err, node.ErrNoBackups) || BackupsIn(path) == "" {
+				if !errors.Is(err, node.ErrNoBackups) || backupsIn(path) == "" {
 					return err
 				}
 			}

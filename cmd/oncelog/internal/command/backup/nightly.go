@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,18 +18,16 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 )
 
-// Nightly has the flags of "oncelog backup nightly".
-type Nightly struct {
+// nightlyOptions has the flags of "oncelog backup nightly".
+type nightlyOptions struct {
 	cli.ClientOptions
-	Dir    string
-	Keep   int
-	CopyTo string
-	// Copied is the name of the last backup that was copied.
-	Copied string
+	dir    string
+	keep   int
+	copyTo string
 }
 
 func newNightly(c *console.Console) *cobra.Command {
-	var n Nightly
+	var n nightlyOptions
 	cmd := &cobra.Command{
 		Use:   "nightly --dir DIR",
 		Short: "Save a backup and remove the oldest ones, for a timer",
@@ -51,23 +48,23 @@ or its copy fails. For a single backup, use "oncelog backup save".`,
   oncelog backup nightly --dir backups --keep 30 --copy-to s3:bucket/oncelog`,
 		Args:    cli.MaxArgs(0),
 		PreRunE: cli.RejectEmpty,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return n.Run(cmd.Context(), c) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return n.run(cmd.Context(), c) },
 	}
-	cmd.Flags().StringVar(&n.Dir, "dir", "", "directory for the backups (required)")
-	cmd.Flags().IntVar(&n.Keep, "keep", 7, "how many backups to keep, including the new one")
-	cmd.Flags().StringVar(&n.CopyTo, "copy-to", "",
+	cmd.Flags().StringVar(&n.dir, "dir", "", "directory for the backups (required)")
+	cmd.Flags().IntVar(&n.keep, "keep", 7, "how many backups to keep, including the new one")
+	cmd.Flags().StringVar(&n.copyTo, "copy-to", "",
 		"copy the backups to this `place` with rclone, such as s3:bucket/oncelog")
 	n.Declare(cmd.Flags())
 	return cmd
 }
 
-// Run saves one backup, and copies it if CopyTo is set.
-func (n *Nightly) Run(ctx context.Context, c *console.Console) error {
-	if n.Dir == "" {
+// run saves one backup, and copies it if CopyTo is set.
+func (n *nightlyOptions) run(ctx context.Context, c *console.Console) error {
+	if n.dir == "" {
 		return cli.Usagef("--dir is required: name the directory for the backups")
 	}
-	if n.Keep < 1 {
-		return cli.Usagef("--keep %d: must be at least 1", n.Keep)
+	if n.keep < 1 {
+		return cli.Usagef("--keep %d: must be at least 1", n.keep)
 	}
 	// This client waits for the nodes, because a timer catches up while its machine is starting.
 	log, err := n.Open()
@@ -90,8 +87,8 @@ func (n *Nightly) Run(ctx context.Context, c *console.Console) error {
 	return showRotated(c, n.Output, &rotated)
 }
 
-func (n *Nightly) save(ctx context.Context, c *console.Console, log *client.Client) (backup.Rotated, error) {
-	rotation, err := backup.OpenRotation(n.Dir)
+func (n *nightlyOptions) save(ctx context.Context, c *console.Console, log *client.Client) (backup.Rotated, error) {
+	rotation, err := backup.OpenRotation(n.dir)
 	if err != nil {
 		return backup.Rotated{}, err
 	}
@@ -101,7 +98,7 @@ func (n *Nightly) save(ctx context.Context, c *console.Console, log *client.Clie
 		return backup.Rotated{}, err
 	}
 	defer func() { _ = content.Close() }()
-	if err := checkRoomForBackup(n.Dir, size); err != nil {
+	if err := checkRoomForBackup(n.dir, size); err != nil {
 		return backup.Rotated{}, err
 	}
 	rotated, err := rotation.Add(showVerifying(ctx, c), withProgress(c, content, size), time.Now())
@@ -111,20 +108,19 @@ func (n *Nightly) save(ctx context.Context, c *console.Console, log *client.Clie
 	// The copy comes first, because the oldest backup may still lack one. The directory is locked, so
 	// no other run removes a backup in the meantime.
 	copyErr := n.copy(ctx, c, rotated.Path)
-	rotated, err = rotation.Prune(rotated, n.Keep)
+	rotated, err = rotation.Prune(rotated, n.keep)
 	return rotated, errors.Join(copyErr, err)
 }
 
 // copy copies the directory's backups to --copy-to, if that is set.
-func (n *Nightly) copy(ctx context.Context, c *console.Console, saved string) error {
-	if n.CopyTo == "" {
+func (n *nightlyOptions) copy(ctx context.Context, c *console.Console, saved string) error {
+	if n.copyTo == "" {
 		return nil
 	}
-	c.Say("copying to %s", n.CopyTo)
-	if err := rclone.Remote(n.CopyTo).Copy(ctx, n.Dir, "*.backup"); err != nil {
+	c.Say("copying to %s", n.copyTo)
+	if err := rclone.Remote(n.copyTo).Copy(ctx, n.dir, "*.backup"); err != nil {
 		return fmt.Errorf("saved %s, but can't %w", saved, err)
 	}
-	n.Copied = filepath.Base(saved)
 	return nil
 }
 

@@ -55,9 +55,9 @@ func openBackup(ctx context.Context, c *console.Console, path string) (f *backup
 			return nil, errors.New(`backup: there is no such file; write a bucket as s3://BUCKET/PREFIX, ` +
 				`and give it to "oncelog backup restore" with --from`)
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, fmt.Errorf("backup: %w%s", err, BackupsIn(filepath.Dir(path)))
+			return nil, fmt.Errorf("backup: %w%s", err, backupsIn(filepath.Dir(path)))
 		case err == nil && info.IsDir():
-			return nil, fmt.Errorf("backup: %s is a directory, so name a file in it%s", path, BackupsIn(path))
+			return nil, fmt.Errorf("backup: %s is a directory, so name a file in it%s", path, backupsIn(path))
 		case err != nil || info.Mode()&os.ModeNamedPipe == 0:
 			return backup.Open(ctx, path)
 		}
@@ -84,9 +84,9 @@ func openBackup(ctx context.Context, c *console.Console, path string) (f *backup
 	return f, err
 }
 
-// BackupsIn returns the end of an error message that lists a directory's last backups, or "". In a
+// backupsIn returns the end of an error message that lists a directory's last backups, or "". In a
 // container without a shell, there is no other way to see them.
-func BackupsIn(dir string) string {
+func backupsIn(dir string) string {
 	names, _ := fs.Glob(os.DirFS(dir), "*.backup") // the pattern is valid
 	return listBackups(dir, names)
 }
@@ -103,11 +103,11 @@ func listBackups(dir string, names []string) string {
 // because its verification jumps back and forth. The file has all events in plain text, so it's removed as
 // soon as use returns. If use has opened it, it stays readable until it's closed.
 func withTemporaryFile(use func(path string) error) error {
-	return WithTemporaryDir(func(dir string) error { return use(filepath.Join(dir, "piped.backup")) })
+	return withTemporaryDir(func(dir string) error { return use(filepath.Join(dir, "piped.backup")) })
 }
 
-// WithTemporaryDir does the same with an empty directory.
-func WithTemporaryDir(use func(dir string) error) error {
+// withTemporaryDir does the same with an empty directory.
+func withTemporaryDir(use func(dir string) error) error {
 	dir, err := os.MkdirTemp("", "oncelog-")
 	if err != nil {
 		return fmt.Errorf("%w; name a directory with room for the backup in TMPDIR", err)

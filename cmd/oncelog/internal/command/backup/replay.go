@@ -18,7 +18,7 @@ import (
 	"github.com/oncelog/oncelog/internal/english"
 )
 
-// eventsFolder is where "oncelog backup continuous" kept its exported events, next to [FullBackupsFolder].
+// eventsFolder is where "oncelog backup continuous" kept its exported events, next to [fullBackupsFolder].
 const eventsFolder = "events"
 
 // replayOptions has the flags of "oncelog backup replay".
@@ -88,7 +88,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return err
 	}
 	defer log.Close()
-	backups, err := rclone.Remote(o.from).Join(FullBackupsFolder).Names(ctx)
+	backups, err := rclone.Remote(o.from).Join(fullBackupsFolder).Names(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		replay.Skip = append(replay.Skip, uint64(id))
 	}
 	var result export.Replayed
-	err = WithTemporaryDir(func(dir string) (err error) {
+	err = withTemporaryDir(func(dir string) (err error) {
 		replay.Dir = dir
 		result, err = replay.Run(ctx)
 		return err

@@ -20,8 +20,8 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 )
 
-// FullBackupsFolder is where "oncelog backup continuous" kept its full backups.
-const FullBackupsFolder = "backups"
+// fullBackupsFolder is where "oncelog backup continuous" kept its full backups.
+const fullBackupsFolder = "backups"
 
 func newRestore(c *console.Console) *cobra.Command {
 	var o restoreOptions
@@ -101,7 +101,7 @@ func (o *restoreOptions) restore(ctx context.Context, c *console.Console, flags 
 
 // restoreFrom restores a backup that "oncelog backup continuous" has copied: file, or the newest if that is "".
 func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, file, dir, name string) error {
-	place := from.Join(FullBackupsFolder)
+	place := from.Join(fullBackupsFolder)
 	files, err := place.Names(ctx)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, fi
 		return fmt.Errorf("%s has no backup %s%s", place, file, listBackups(string(place), dated))
 	}
 	c.Say("downloading %s", place.Join(file))
-	err = WithTemporaryDir(func(downloads string) error {
+	err = withTemporaryDir(func(downloads string) error {
 		if err := place.Download(ctx, downloads, file); err != nil {
 			return err
 		}

@@ -111,11 +111,11 @@ func (o *restoreOptions) findBackups(ctx context.Context) error {
 
 func hasContinuousBackups(ctx context.Context, location string) bool {
 	if !settings.IsRemote(location) {
-		_, err := os.Stat(filepath.Join(location, FullBackupsFolder))
+		_, err := os.Stat(filepath.Join(location, fullBackupsFolder))
 		return err == nil
 	}
 	// rclone reads s3://bucket as a path on its remote s3. Without such a remote, this fails immediately.
-	names, _ := rclone.Remote(location).Join(FullBackupsFolder).Names(ctx)
+	names, _ := rclone.Remote(location).Join(fullBackupsFolder).Names(ctx)
 	return len(names) > 0
 }
 

@@ -26,8 +26,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// DefaultFileSize is the size in bytes at which an export starts a new file.
-const DefaultFileSize = 128 << 20
+// defaultFileSize is the size in bytes at which an export starts a new file.
+const defaultFileSize = 128 << 20
 
 // exportOptions are the flags of export.
 type exportOptions struct {
@@ -48,7 +48,7 @@ type exportOptions struct {
 
 // NewCommand returns the command "oncelog export".
 func NewCommand(c *console.Console) *cobra.Command {
-	o := exportOptions{fileSize: DefaultFileSize}
+	o := exportOptions{fileSize: defaultFileSize}
 	cmd := &cobra.Command{
 		Use:   "export --dir DIR",
 		Short: "Write new events to files, for DuckDB and other engines",
@@ -83,7 +83,7 @@ runs leave out events with an older timestamp, even if they arrive late.`,
 			return o.Run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
 				err := exportEvents(ctx, c, log, &o, selected)
 				if o.reportAs != "" && !errors.Is(err, export.ErrBusy) { // the other run reports the outcome
-					ReportOutcome(ctx, c, log, o.reportAs, err == nil)
+					reportOutcome(ctx, c, log, o.reportAs, err == nil)
 				}
 				return err
 			})
@@ -251,9 +251,9 @@ func exportEvents(
 	return nil
 }
 
-// ReportOutcome tells the nodes the outcome, even if the command was interrupted. If that fails, it only
+// reportOutcome tells the nodes the outcome, even if the command was interrupted. If that fails, it only
 // warns, because the files are in order.
-func ReportOutcome(ctx context.Context, c *console.Console, log *client.Client, name string, saved bool) {
+func reportOutcome(ctx context.Context, c *console.Console, log *client.Client, name string, saved bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ReportTimeout)
 	defer cancel()
 	if err := log.ReportExport(ctx, name, saved); err != nil {

@@ -6,7 +6,7 @@ import "time"
 type Audit struct {
 	// Changes has up to 100 changes of each node, newest first.
 	Changes []AuditedChange `json:"changes"`
-	// Missing names the members whose changes are left out, because they didn't respond, or run version 0.9.0 or earlier.
+	// Missing names the members whose changes are left out, because they didn't respond.
 	Missing []string `json:"missing"`
 }
 

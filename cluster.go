@@ -148,7 +148,7 @@ type Vitals struct {
 	// Conflicts is nil unless an event that the node has received in the last day was a conflict.
 	Conflicts *ConflictStatus `json:"conflicts,omitzero"`
 	// LatestKind is the number of the newest kind of command that the node knows. It grows with each feature that all
-	// nodes must have, even between releases. Version 0.8.0 and earlier versions don't report it.
+	// nodes must have, even between releases.
 	LatestKind int `json:"latest_kind,omitzero"`
 	// TestClock means that the node runs on a test clock, whose time is in [Member.Clock].
 	TestClock bool `json:"test_clock,omitzero"`

@@ -72,7 +72,7 @@ type FieldError struct {
 	Pointer string
 	// Detail continues the sentence that starts with the pointer, such as "must not be empty".
 	Detail string
-	// Code is [FieldTooOld] or "". Later versions may add codes, and nodes up to version 0.10.0 send none.
+	// Code is [FieldTooOld] or "". Later versions may add codes.
 	Code string
 }
 

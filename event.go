@@ -204,17 +204,16 @@ type Receipt struct {
 	Balances MeterTotals
 	// WindowExpired is like MeterRemoved, but the meter had just stopped keeping the event's window; see [Meter.Keep].
 	WindowExpired bool
-	// WindowEnds has the end of the row's window for each meter in Left that has windows. Nodes up to
-	// version 0.8.0 send neither WindowEnds nor RetryAt.
+	// WindowEnds has the end of the row's window for each meter in Left that has windows.
 	WindowEnds MeterTimes
 	// RetryAt is when the windows of all limits that a refused event exceeds have ended. It promises no room. It's
 	// zero if new windows won't help, because one of these limits has no window, or is below the event's amount.
 	RetryAt time.Time
-	// RefusedEarlier means that Meter has room for the event now, but an earlier attempt with its key was refused, which is
-	// final. Nodes up to version 0.11.0 never set it.
+	// RefusedEarlier means that Meter has room for the event now, but an earlier attempt with its key was refused,
+	// which is final.
 	RefusedEarlier bool
-	// Erased means that the event is a duplicate of an erased event. Conflict is then false for any payload, so nothing shows
-	// whether the stored event was yours. Erased may be missing while a node runs version 0.12.0 or earlier.
+	// Erased means that the event is a duplicate of an erased event. Conflict is then false for any payload, so nothing
+	// shows whether the stored event was yours.
 	Erased bool
 }
 

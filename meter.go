@@ -175,9 +175,8 @@ type MeterStatus struct {
 	// Removed and Erased are the numbers of events of its topics that were gone before the meter could
 	// count them.
 	Removed, Erased uint64
-	// Rows is the number of the meter's rows. Above 10,000, the node counts them in the background, so the
-	// number may be out of date. It's nil until the node has counted them once, which begins with the first request
-	// after a start. It's also nil from earlier versions.
+	// Rows is the number of the meter's rows. Above 10,000, the node counts them in the background, so the number may
+	// be out of date. It's nil until the node has counted them once, which begins with the first request after a start.
 	Rows *uint64
 	// RefusedHolds is the number of attempts at a hold that didn't fit under a limit on this meter. The log
 	// doesn't keep it: it covers the whole cluster, but only since the node that responds has started.

@@ -50,8 +50,8 @@ type RefundReceipt struct {
 	Amounts map[string]string
 	// Warnings has a [WarnRefundDiffers] for each reason why the stored refund may not undo the charge.
 	Warnings []Warning
-	// StillCharged names the balances that keep the charge, because they lack the topic [Refund.To]. It leaves out those
-	// that the caller may not read, and is nil if the original is gone, or if the node runs version 0.11.0.
+	// StillCharged names the balances that keep the charge, because they lack the topic [Refund.To]. It leaves out
+	// balances that the caller may not read, and is nil if the original is gone.
 	StillCharged []string
 	// Erased means that the status is [Duplicate], and that the earlier refund was erased. It says nothing about the original.
 	Erased bool

@@ -49,7 +49,7 @@ func (r *RetentionRule) Validate() error {
 		f.add("/topic", nameFault(r.Topic))
 	}
 	f.check(r.Topic != "*", "/topic", "must have a prefix before the *; leave it out for the default rule")
-	// Earlier versions accept a limit for a topic with a * in its name, so only new kinds of rules are strict.
+	// Earlier versions accepted a limit for a topic with a * in its name, so only new kinds of rules are strict.
 	prefix, isPrefix := strings.CutSuffix(r.Topic, "*")
 	f.check(!isPrefix && !r.Forever || !strings.Contains(prefix, "*"), "/topic", "can only have a * at its end")
 	f.check(!r.Literal, "/literal", "can't be set: a topic that ends in * is now a prefix")

@@ -95,7 +95,7 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	a.By = p.values["by"]
 	zone, _ := query.LoadZone(a.Zone) // p.query has checked it
 	if a.Zone != "" {
-		a.Zone = zone.String() // for the permalink, since nodes of earlier versions don't know "utc"
+		a.Zone = zone.String() // for the permalink
 	}
 	if err := p.window(&a.Window); err != nil {
 		return a, c, err

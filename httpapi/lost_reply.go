@@ -9,7 +9,8 @@ import (
 	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
-// lossHeader confirms that a loss only applies to its topic. Nodes up to version 0.11.0 ignore the topic.
+// lossHeader confirms that a loss only applies to its topic. Without it, the Python and TypeScript clients of 0.13.0
+// take the node for an old one.
 const lossHeader = "Oncelog-Loss"
 
 // loseNextReply handles POST /test/lose-next-reply.

@@ -70,12 +70,10 @@ func (a ancestors) with(cluster uuid.UUID, events uint64) ancestors {
 // Ancestors returns the clusters that this cluster descends from, the latest one last.
 func (f *FSM) Ancestors() []Ancestor { return f.shown.Load().ancestors }
 
-// RepeatsClaims reports whether the next claim could get a number that another worker already has.
-// That can happen after surviving nodes continue without a majority, because they may lack the last
-// claims of the old cluster. Once all nodes know [SkipClaims], the leader puts one before the next
-// claim.
+// RepeatsClaims reports whether the next claim could get a number that another worker already has. That can happen
+// after surviving nodes continue without a majority, because they may lack the last claims of the old cluster. The
+// leader then puts a [SkipClaims] before the next claim.
 //
-// The new cluster's [KindOpen] can't skip the numbers itself, because the nodes may run different
-// versions. Earlier versions apply a KindOpen without skipping any numbers, so the nodes' states
-// would differ.
+// The new cluster's [KindOpen] can't skip the numbers itself, because earlier versions applied that kind without
+// skipping any, and a replay of their logs must reach the same state.
 func (f *FSM) RepeatsClaims() bool { return f.shown.Load().repeatsClaims }

@@ -27,22 +27,20 @@ const MaxCommandBytes = 512 << 10
 type Kind uint8
 
 const (
-	// KindPublish contains batches of events. Earlier versions write it, and this one writes a
-	// KindMixed instead.
+	// KindPublish contains batches of events. Earlier versions wrote it, and this one writes a KindMixed instead.
 	KindPublish Kind = 1
 	// KindOpen is the first command of a leader in its term, and contains the cluster's id. Once
 	// it's applied, all entries of earlier terms are applied too.
 	KindOpen Kind = 2
 	// KindMixed contains batches of events and of operations.
 	KindMixed Kind = 3
-	// KindConsumers is a KindMixed that also contains the log's own time, see [Command.Tick]. It
-	// may contain operations on durable consumers. Version 0.1.0 doesn't know this kind.
+	// KindConsumers is a KindMixed that also contains the log's own time, see [Command.Tick]. It may contain operations
+	// on durable consumers.
 	KindConsumers Kind = 4
 
-	// KindRetries is a KindConsumers that may also contain three operations that earlier versions
-	// don't know: making a consumer track its failing events, so that it can retry without a limit;
-	// claiming single events instead of lanes; and skipping claim numbers after a recovery. Earlier
-	// versions stop at this kind.
+	// KindRetries is a KindConsumers that may also contain three more operations: making a consumer track its failing
+	// events, so that it can retry without a limit; claiming single events instead of lanes; and skipping claim numbers
+	// after a recovery.
 	KindRetries Kind = 5
 
 	// KindSchemas is a KindRetries that may also set and remove schemas.
@@ -491,9 +489,8 @@ func decodeOperations(b *Batch, count uint32, content []byte) error {
 	return nil
 }
 
-// A TrimTopic with one of these subjects isn't a trim. No topic has these ids, so earlier versions
-// accept the operation and change nothing. That lets a leader send it without waiting until all nodes
-// know a new code, and you can still go back to an earlier version.
+// A TrimTopic with one of these subjects isn't a trim. No topic has these ids, so a version that doesn't know a subject
+// accepts the operation and changes nothing. That's why these operations have no codes of their own.
 const (
 	// timeSubject marks a [timeReport].
 	timeSubject = math.MaxInt32

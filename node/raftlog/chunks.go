@@ -148,8 +148,7 @@ func (c *chunks) checkFormat(readOnly bool) error {
 	return nil
 }
 
-// SetUint64 implements raft.StableStore. It stores the number (u64) with its checksum (u32). Earlier
-// versions read only the first eight bytes.
+// SetUint64 implements raft.StableStore. It stores the number (u64) with its checksum (u32).
 func (c *chunks) SetUint64(key []byte, value uint64) error { return c.Set(key, encodeNumbers(value)) }
 
 // GetUint64 implements raft.StableStore.

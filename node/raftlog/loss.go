@@ -39,8 +39,8 @@ func (l *Log) reportLossIn(path string, evidence error) error {
 // The node may have acknowledged those entries, but that doesn't make them committed, unless it's the only voter.
 func (l *Log) Gap() error { return l.gap }
 
-// leaveToAStart is Options.Lost for [Verify]. Only a start shows whether the
-// damage has cost anything, so its advice must not abandon the directory.
+// leaveToAStart is Options.Lost for [Verify]. Only a start shows whether the damage has cost anything, so its advice
+// must not abandon the directory.
 func leaveToAStart(_ store.RaftPosition, evidence error) error {
 	return remedy.Included(fmt.Errorf("%w (keep this directory, and start the node with this version: "+
 		"it either recovers, or explains what to do; once it's ready, stop it and try again)", evidence))

@@ -106,7 +106,7 @@ func define(m *oncelog.Meter, statements bool, horizon *int64) ([]byte, error) {
 	if _, err := eval.NewMeterPlan(m, zone); err != nil {
 		return nil, asInvalid(err)
 	}
-	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
+	// The stored definition has the names of the window and the zone, which is all that earlier versions could read.
 	window, _ := eval.MeterWindow(m.Window) // the plan has accepted it
 	d := definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,

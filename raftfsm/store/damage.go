@@ -22,8 +22,8 @@ func (s *Store) Damage() error {
 	return *s.gen.damage.Load()
 }
 
-// Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
-// It ends with ctx.
+// Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result. It ends with
+// ctx.
 func (c *Checkpoint) Verify(ctx context.Context) {
 	_, err := verifyFiles(ctx, c.fs, c.dir, c.db, false)
 	c.noteDamage(err)

@@ -140,8 +140,8 @@ type StateHash struct {
 	Index uint64 `json:"index"`
 	// Hash is a hash of all events and the counters.
 	Hash uint64 `json:"hash"`
-	// Others is a hash of everything else: the state machine's metadata, the meters, the holds, the eras, and
-	// what retention has removed. Nodes of earlier versions omit it.
+	// Others is a hash of everything else: the state machine's metadata, the meters, the holds, the eras, and what
+	// retention has removed.
 	Others uint64 `json:"others,omitempty"`
 	// Events is how many events were stored. Nodes of version 0.1 omit it.
 	Events uint64 `json:"events"`

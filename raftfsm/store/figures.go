@@ -16,9 +16,8 @@ import (
 //	TOTAL HELD           a plain meter whose row has open holds
 //	TOTAL LEFT BALANCE   a balance
 //
-// Earlier versions never get a form that they can't read, because the cluster accepts holds and balances only
-// once all nodes support them. The encoder and the decoder agree on whether a part is a balance's, because a
-// limit names its meter by a number that is never used again.
+// The encoder and the decoder agree on whether a part is a balance's, because a limit names its meter by a number that
+// is never used again.
 
 // Figures describes the row of one limit after an event or a hold. The numbers are exact decimals.
 type Figures struct {

@@ -23,7 +23,7 @@ const (
 	generationPrefix = "gen-"
 	checkpointPrefix = "checkpoint-"
 	incomingPrefix   = "incoming-"
-	// Earlier versions remove a [Partial], because its name begins like that of any incoming snapshot.
+	// The name of a [Partial] begins like that of any incoming snapshot.
 	partialPrefix = incomingPrefix + "copy-"
 )
 

@@ -56,7 +56,7 @@ const (
 func shrunkKey() []byte { return []byte{kindMeta, metaShrunk} }
 
 // cleanedKey is the key of [view.Horizon.RemovedBytes] as of the last complete call of clean. With that, a start knows
-// whether cleaning is due, without reading an index. Earlier versions don't update the number, which costs one
+// whether cleaning is due, without reading an index. Earlier versions didn't update the number, which costs one
 // needless cleaning at most.
 func cleanedKey() []byte { return []byte{kindMeta, metaCleaned} }
 

@@ -167,7 +167,6 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 	}
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
-	// The topic index comes last, because after a stop, it tells version 0.7.0 what is left to do.
 	for _, kind := range []byte{kindTime, kindTopic} {
 		_, err := iterate(gen.db, layout.KeysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
 			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {

@@ -18,11 +18,10 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// Verify checks the store in dir without changing it. It also works on a disk that is mounted
-// read-only. No process may have the store open. Verify checks everything that [Store.Receive] checks, and
-// also the hash of each payload and the sums of the holds. It returns the state of the store, and the state
-// machine's metadata by name, which the caller can check. It ends with ctx, and reports its progress (see
-// [OnProgress]).
+// Verify checks the store in dir without changing it. It also works on a disk that is mounted read-only. No process may
+// have the store open. Verify checks everything that [Store.Receive] checks, and also the hash of each payload and the
+// sums of the holds. It returns the state of the store, and the state machine's metadata by name, which the caller can
+// check. It ends with ctx, and reports its progress (see [OnProgress]).
 func Verify(ctx context.Context, dir string, o Options) (State, map[string][]byte, error) {
 	o, err := o.withDefaults()
 	if err != nil {

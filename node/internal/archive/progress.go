@@ -47,8 +47,8 @@ type Progress struct {
 type Origin struct {
 	// Restored is the last entry from the old log.
 	Restored uint64 `json:"restored,omitempty"`
-	// Seen and SeenEntries have the last position and the last entry of each folder that the log may replace.
-	// Version 0.6.0 only knows Seen.
+	// Seen and SeenEntries have the last position and the last entry of each folder that the log may replace. Version
+	// 0.6.0 only wrote Seen.
 	Seen        map[string]uint64 `json:"seen,omitempty"`
 	SeenEntries map[string]uint64 `json:"seen_entries,omitempty"`
 	// IsNewUndo is set from the restore of an earlier moment until the log's first start. See rules_undo.go.

@@ -209,7 +209,7 @@ func (k *Keeper) HasGivenUp(id uuid.UUID) bool {
 func (k *Keeper) Describe(c *oncelog.Cluster, answers map[uuid.UUID]membership.Answer) {
 	leader, _, _ := k.Group.Leader()
 	first := answers[leader].First
-	if first == 0 { // there is no leader, or it runs an earlier version
+	if first == 0 { // there is no leader, or its first entry is unknown
 		return
 	}
 	for i, node := range c.Nodes {

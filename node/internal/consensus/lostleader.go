@@ -39,9 +39,9 @@ type lossReport struct {
 	Lost  bool   `json:"lost"`
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Regressed means that the voter's votes are restricted (regression.go). Versions up to 0.10.0 don't send it.
+	// Regressed means that the voter's votes are restricted (regression.go).
 	Regressed bool `json:"regressed,omitempty"`
-	// TooSlow means that the voter's disk is too slow for an election (reelection.go). Versions up to 0.11.0 don't send it.
+	// TooSlow means that the voter's disk is too slow for an election (reelection.go).
 	TooSlow bool `json:"too_slow,omitempty"`
 }
 

@@ -218,8 +218,7 @@ func (q indexRequest) confirms(leader uuid.UUID, term uint64, voters []uuid.UUID
 	return q.term == term && quorum > len(voters)/2
 }
 
-// decodeIndexRequest returns the zero request, which confirms nothing, for the empty body that
-// nodes with an earlier version send.
+// decodeIndexRequest returns the zero request, which confirms nothing, for a body of the wrong length.
 func decodeIndexRequest(b []byte) (q indexRequest) {
 	if len(b) == len(q.from)+8 {
 		copy(q.from[:], b)

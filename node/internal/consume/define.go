@@ -41,7 +41,7 @@ func (k *Keeper) DefineConsumer(
 }
 
 // guardedPut returns a batch that applies put, or fails as a whole with [consumer.ErrChanged] if the consumer's
-// selection is no longer the one in state. It needs no new operation, so it doesn't prevent a downgrade.
+// selection differs from the selection in state.
 func guardedPut(put consumer.Put, state consumer.State) []raftfsm.Operation {
 	bare := put
 	bare.Settings.Topics, bare.Settings.Source, bare.Settings.Where = nil, "", nil

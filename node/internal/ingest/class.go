@@ -60,7 +60,7 @@ func hasHoldsOrSettlements(command []byte) bool {
 // classOfCommand returns the class of a command that a node has submitted.
 func classOfCommand(command []byte) class {
 	marked := class(raftfsm.StampOf(&raft.Log{Type: raft.LogCommand, Data: command}))
-	// Operations have no mark, and neither have the commands of version 0.9.0 and earlier.
+	// Operations have no mark.
 	if marked == classLarge && len(command) < smallBytes {
 		return classSmall
 	}

@@ -21,8 +21,7 @@ const (
 	replyNotMember = 2
 	// replyRejected is added to a rejection's number. See [raftfsm.RejectionNumber].
 	replyRejected = 2
-	// replyMetered is replyApplied with more for each event, see [meteredHeader]. Nodes know it since
-	// version 0.3.0.
+	// replyMetered is replyApplied with more for each event, see [meteredHeader].
 	replyMetered = 255
 )
 
@@ -114,8 +113,8 @@ func unreadable(reply []byte) error {
 // come next.
 const meteredHeader = 1 + 4 + 2
 
-// erasedMark takes the place of the meter for a duplicate of an erased event, because the u64 has no bit left. No
-// meter has this number, so versions up to 0.12.0 see a plain duplicate.
+// erasedMark takes the place of the meter for a duplicate of an erased event, because the u64 has no bit left. No meter
+// has this number.
 const erasedMark = math.MaxUint32
 
 func isMetered(o store.Outcome) bool { return o.IsRefused() || o.Totals != "" || o.Erased }

@@ -11,7 +11,6 @@ import (
 )
 
 const (
-	// "oncelog publish" of version 0.10.0 recognizes this fault by its words up to the semicolon.
 	tooOld = "is too old to check for duplicates; the event may have been stored before. " +
 		"This topic's keys have expired up to %s, so only publish it with a later timestamp if you know that it's new"
 	tooFarAhead = "is more than a day ahead, which would keep this topic's keys from expiring; check the sender's clock"

@@ -39,7 +39,7 @@ type Status struct {
 	// Last is the position of the last entry in the node's log. Voting is Raft's current term.
 	Last   store.RaftPosition `json:"last"`
 	Voting uint64             `json:"voting"`
-	// First is the index of the first entry in the node's log. Earlier versions omit this field.
+	// First is the index of the first entry in the node's log.
 	First uint64 `json:"first,omitempty"`
 	// MatchIndexes contains the positions that the other members' logs had reached, as this node
 	// remembers them.
@@ -50,7 +50,7 @@ type Status struct {
 	Damage string `json:"damage,omitempty"`
 	// DiskLow means that the node accepts no events, because its disk is nearly full.
 	DiskLow bool `json:"disk_low"`
-	// Slow means that the node is much slower than another voter. Earlier versions omit this field.
+	// Slow means that the node is much slower than another voter.
 	Slow bool `json:"slow,omitempty"`
 	// Joined means that the node is or was a member.
 	Joined bool `json:"joined"`
@@ -59,10 +59,9 @@ type Status struct {
 	// Configured are the servers of the last configuration that the node knows, which may not be
 	// committed yet. Earlier versions omit this field.
 	Configured []uuid.UUID `json:"configured,omitempty"`
-	// GossipAddr is the node's gossip address. Earlier versions omit this field.
+	// GossipAddr is the node's gossip address.
 	GossipAddr string `json:"gossip_addr,omitempty"`
-	// Open is how long the node's log has accepted events, or 0 if it doesn't accept any. Earlier
-	// versions omit this field and the next three.
+	// Open is how long the node's log has accepted events, or 0 if it doesn't accept any.
 	Open time.Duration `json:"open,omitempty"`
 	// Former are the addresses of members of the logs that this one continues.
 	Former []string `json:"former,omitempty"`
@@ -110,17 +109,17 @@ type Status struct {
 	Asked map[string]int `json:"asked,omitempty"`
 	// Purged is the log index up to which none of the node's files contains an erased event.
 	Purged uint64 `json:"purged,omitempty"`
-	// Purging is [store.Store.Purging]. Earlier versions omit this field.
+	// Purging is [store.Store.Purging].
 	Purging uint64 `json:"purging,omitempty"`
 	// Backup is nil if the node has no place for backups.
 	Backup *archive.Report `json:"backup,omitempty"`
 	// Lineage is always true. Without it, 0.13.0 leaves the log's id out of its links.
 	Lineage bool `json:"lineage"`
-	// Service is the phase of the service that node.Serve runs, or 0 without one. Earlier versions omit it.
+	// Service is the phase of the service that node.Serve runs, or 0 without one.
 	Service int32 `json:"service,omitzero"`
-	// Stopping means that the node or its service was told to stop. Earlier versions omit it.
+	// Stopping means that the node or its service was told to stop.
 	Stopping bool `json:"stopping,omitzero"`
-	// These two would belong in Vitals, which must stay comparable. Earlier versions omit them.
+	// These two would belong in Vitals, which must stay comparable.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`
 

@@ -21,7 +21,7 @@ func (s *Service) ChangeMeter(
 	if err != nil {
 		return status, false, err
 	}
-	// Even a rejected entry would prevent a downgrade, so only a valid change that has an effect is proposed.
+	// Even a rejected entry stays in the Raft log, so only a valid change that has an effect is proposed.
 	hasEffect, err = checkChange(m, c)
 	if err != nil {
 		return status, false, err

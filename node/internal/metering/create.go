@@ -48,7 +48,7 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 }
 
 // proposeCreation proposes a meter, unless this node can tell that it would be rejected or couldn't be built. Even a
-// rejected entry stays in the Raft log and the backups, where earlier versions would stop at its kind.
+// rejected entry stays in the Raft log and the backups.
 func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operation) (result uint64, err error) {
 	m, err := meter.Decode(0, operation.Argument)
 	if err != nil {

@@ -35,7 +35,7 @@ type Tally struct {
 	Writes float64 `json:"writes"`
 	Long   float64 `json:"long"`
 	// Blocked is for how many rounds the writes have blocked the disk. It fades like them, and BlockedLately sooner.
-	// Versions up to 0.11.0 report neither, so KnowsBlocked distinguishes them from a disk that has never blocked.
+	// KnowsBlocked is set from the first write on. Without it, 0.13.0 treats Blocked as unknown.
 	Blocked       float32 `json:"blocked,omitempty"`
 	BlockedLately float32 `json:"lately,omitempty"`
 	KnowsBlocked  bool    `json:"knows,omitempty"`
@@ -102,7 +102,7 @@ func (s streak) isComplete(scale Scale) bool {
 // hasOnlyOutliers reports whether a voter's long writes, if any, could occur on a healthy disk.
 func (r round) hasOnlyOutliers(id uuid.UUID) bool {
 	own := r.reports[id].Tally
-	if own.HadStreak || own.Writes == 0 { // version 0.10.0 reports no tally
+	if own.HadStreak || own.Writes == 0 {
 		return false
 	}
 	return !slices.ContainsFunc(r.voters, func(id uuid.UUID) bool {

@@ -53,8 +53,7 @@ type Link struct {
 	Heard bool `json:"heard"`
 }
 
-// round has the reports that a node has collected at one moment. It lacks the voters that didn't respond, and those
-// that run version 0.9.0 or earlier.
+// round has the reports that a node has collected at one moment. It lacks the voters that didn't respond.
 type round struct {
 	Scale
 	voters  []uuid.UUID

@@ -97,7 +97,7 @@ func (w *Watch) Name(ctx context.Context, id uuid.UUID) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.Scale.Round/2)
 	defer cancel()
-	// After an error, the voter either runs an earlier version, or the handover will fail too.
+	// After an error, the handover will fail too.
 	_ = w.Reports.PostJSON(ctx, id, rpc.MethodPace, Request{Named: true}, new(Report))
 }
 
@@ -172,7 +172,7 @@ func (w *Watch) collect(ctx context.Context, voters []uuid.UUID) round {
 			var r Report
 			err := w.Reports.PostJSON(ctx, id, rpc.MethodPace, Request{}, &r)
 			if p := w.peers[id]; p != nil {
-				// Version 0.9.0 responds with an error, which also needs a working link.
+				// Even an error in a response shows that the link works.
 				p.heard.Store(!errors.Is(err, rpc.ErrNotSent) && !errors.Is(err, rpc.ErrNoReply))
 			}
 			if err != nil {

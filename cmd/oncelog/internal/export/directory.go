@@ -26,8 +26,8 @@ type state struct {
 	// File is the newest committed file, or zero if there is none.
 	// Invariant: File.LastEvent <= Position.ID, so the next file gets another name.
 	File File `json:"file,omitzero"`
-	// Earlier has the logs that the export followed before a restore, each with the last position that it
-	// shares with Log. Version 0.3.0 drops the field, and then needs a person's help after a second restore.
+	// Earlier has the logs that the export followed before a restore, each with the last position that it shares with
+	// Log.
 	Earlier []Position `json:"earlier,omitempty"`
 	// Place is the last [Options.Place] that wasn't empty.
 	Place string `json:"place,omitempty"`

@@ -72,9 +72,6 @@ type Status struct {
 	// an earlier version. YieldsTo is the log that the node's log is fenced for, or uuid.Nil.
 	Facts    *datadir.Lineage `json:"facts,omitempty"`
 	YieldsTo uuid.UUID        `json:"yields_to,omitzero"`
-	// Missing contains the names of the members that gossip doesn't see alive. Nodes of earlier
-	// versions read it.
-	Missing []string `json:"missing,omitempty"`
 
 	// Stored and Duplicates count the events up to Applied.
 	Stored     uint64 `json:"stored"`

@@ -26,7 +26,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// released is the latest kind of the last release. No member runs an earlier one, so all know this kind.
+// released is the latest kind of the last release. A rolling upgrade starts there, so all members should know it.
 const released = raftfsm.KindChanges
 
 // Group is the Raft group, as package consensus implements it. The gate is below [part.Cluster], so
@@ -59,10 +59,13 @@ type Gate struct {
 // Check returns an [oncelog.ErrNotReady] unless all members know a kind of command. It only asks
 // them if the kind is newer than the last release, and isn't in use yet.
 func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
-	if kind <= released || g.FSM.Uses(kind) {
+	if g.FSM.Uses(kind) {
 		return nil
 	}
 	members := g.Roster.Members()
+	if kind <= released {
+		return g.checkHeard(members, kind)
+	}
 	known := g.known(members, g.Roster.AskMembers(ctx))
 	var unheard error
 	if len(members) == 0 {
@@ -73,10 +76,27 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 		case !ok:
 			unheard = fmt.Errorf("%w: the version of node %s is unknown, because it hasn't responded yet", oncelog.ErrNotReady, name)
 		case latest < kind:
-			return fmt.Errorf("%w: node %s runs an earlier version", oncelog.ErrNotReady, name)
+			return earlierVersion(name)
 		}
 	}
 	return unheard
+}
+
+// checkHeard returns an error if a member has reported that it lacks a kind. Someone has then skipped a release in a
+// rolling upgrade, and the command would stop each node that isn't upgraded yet.
+func (g *Gate) checkHeard(members map[uuid.UUID]string, kind raftfsm.Kind) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, name := range members {
+		if latest, ok := g.heard[id]; ok && latest < kind {
+			return earlierVersion(name)
+		}
+	}
+	return nil
+}
+
+func earlierVersion(name string) error {
+	return fmt.Errorf("%w: node %s runs an earlier version; upgrade it", oncelog.ErrNotReady, name)
 }
 
 // known returns the latest kind of each member, given the running members' responses. It omits

@@ -95,6 +95,22 @@ func TestTheKindsOfTheLastReleaseNeedNoQuestions(t *testing.T) {
 	require.Zero(t, l.asked)
 }
 
+func TestASkippedReleaseStopsNoMember(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t)
+	l.run(raftfsm.Kinds{n1: raftfsm.LatestKind, n2: raftfsm.LatestKind, n3: raftfsm.KindFunctions})
+	l.round()
+	l.requireRefused(raftfsm.KindThresholds, "node n3 runs an earlier version")
+	require.NoError(t, l.Check(t.Context(), raftfsm.KindFunctions))
+
+	// After a full stop, the record still has the old version of a member that stays down.
+	l.restart()
+	delete(l.running, n3)
+	l.round()
+	require.NoError(t, l.Check(t.Context(), raftfsm.KindThresholds))
+	require.Zero(t, l.asked)
+}
+
 func TestAKindThatDoesNotExistYetWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t)

@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+
+	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -27,6 +30,10 @@ func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []
 	}()
 	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
 		return nil, err
+	}
+	// A user is waiting for each hold, so its client should try another node now.
+	if n.dir.Identity().ClusterID == uuid.Nil {
+		return nil, fmt.Errorf("%w: the node is not in a cluster yet", oncelog.ErrNotReady)
 	}
 	events := wire.EventsOf(holds)
 	// Whatever would reject the settlement must reject the hold, or the work could never be billed.

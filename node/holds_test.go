@@ -246,3 +246,15 @@ func TestAHoldExpiresInAnIdleCluster(t *testing.T) {
 		require.LessOrEqual(t, n.group.Store.Applied().Index, applied.Index+1, "one entry may be a time checkpoint")
 	})
 }
+
+func TestANodeWithoutAClusterRejectsAHoldImmediately(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		c := testNode(t, "n1")
+		c.BootstrapExpect = 3
+		n, begun := start(t, c), time.Now()
+		_, err := n.service().PlaceHolds(t.Context(), []oncelog.Hold{usageHold("a", "acme", 1, "100")})
+		require.ErrorIs(t, err, oncelog.ErrNotReady)
+		require.Zero(t, time.Since(begun))
+	})
+}

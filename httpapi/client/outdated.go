@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -63,12 +64,13 @@ func unknownPart(r request, p *wire.Problem) string {
 
 // unknownRoute returns the request's method and path if the node doesn't serve them, or else "".
 func unknownRoute(r request, p *wire.Problem) string {
-	path, _, _ := strings.Cut(r.path, "?")
-	// If the node names another path, the target's URL is wrong. A final slash means that the caller passed an empty name.
-	lacksPath := p.Code == wire.CodeNotFound && strings.Contains(p.Detail, fmt.Sprintf(unknownPath, path)) &&
-		!strings.HasSuffix(path, "/")
+	route, _, _ := strings.Cut(r.path, "?")
+	// If the node names another path, the target's URL is wrong. An unclean path means that the caller passed a name
+	// such as "" or ".".
+	lacksPath := p.Code == wire.CodeNotFound && strings.Contains(p.Detail, fmt.Sprintf(unknownPath, route)) &&
+		path.Clean(route) == route
 	if lacksPath || p.Code == unknownMethod {
-		return r.method + " " + path
+		return r.method + " " + route
 	}
 	return ""
 }

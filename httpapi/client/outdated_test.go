@@ -83,8 +83,10 @@ func TestANodeThatLacksARouteIsOutdated(t *testing.T) {
 
 		require.ErrorIs(t, erase(newNode(t, fails(oncelog.ErrNotFound)).URL), oncelog.ErrNotFound)
 		require.ErrorIs(t, erase(newNode(t, fails(noPath("/api/erasures"))).URL), oncelog.ErrNotFound, "a wrong target")
-		c := newClient(t, []string{newNode(t, fails(noPath("/tokens/"))).URL})
-		_, err := c.RevokeToken(t.Context(), "")
-		require.ErrorIs(t, err, oncelog.ErrNotFound)
+		for _, id := range []string{"", ".", ".."} {
+			c := newClient(t, []string{newNode(t, fails(noPath("/tokens/"+id))).URL})
+			_, err := c.RevokeToken(t.Context(), id)
+			require.ErrorIs(t, err, oncelog.ErrNotFound)
+		}
 	})
 }

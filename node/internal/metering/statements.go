@@ -148,6 +148,6 @@ func lacksStatements(m *meter.State, wanted string) error {
 		caveat = " (the amounts can differ, because that reads all events with the last revision)"
 	}
 	return fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no %s; "+
-		"once all nodes are upgraded, build a new one from its events%s: %s",
+		"build a new one from its events%s: %s",
 		oncelog.ErrRefused, m.Name, wanted, caveat, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
 }

@@ -185,6 +185,9 @@ func (l *Load) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.R
 		return l.publisher.PublishBatch(ctx, events)
 	}
 	receipt, err := l.publisher.Publish(ctx, events[0])
+	if receipt.Conflict {
+		err = nil // The tally counts conflicts, as it does in batches.
+	}
 	return []oncelog.Receipt{receipt}, err
 }
 

@@ -45,7 +45,7 @@ func TestPublishedEventsAreCounted(t *testing.T) {
 	other := someEvent("a")
 	other.Payload = []byte(`{}`)
 	_, err = n.Publish(t.Context(), other)
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrConflict)
 	require.Equal(t, []int{2, 1, 1}, []int{count("stored"), count("duplicate"), count("conflict")})
 	require.Equal(t, 2, int(metric(t, n, "oncelog_publish_duration_seconds", "")))
 

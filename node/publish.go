@@ -13,8 +13,9 @@ import (
 	"github.com/oncelog/oncelog/node/internal/ingest"
 )
 
-// Publish stores one event, and returns its receipt once a quorum has the event on disk. If a limit refuses the event,
-// it returns an [oncelog.ErrOverLimit] along with the receipt. [Node.Client] has all other calls, and also retries them.
+// Publish stores one event, and returns its receipt once a quorum has the event on disk. It returns an error along
+// with the receipt if the event isn't stored: an [oncelog.ErrConflict] or an [oncelog.ErrOverLimit]. [Node.Client] has all
+// other calls, and also retries them.
 //
 // Publish waits until ctx ends, but no longer than [Config.RequestTimeout]. After an [oncelog.ErrOutcomeUnknown], the
 // event may have been stored. After an [oncelog.ErrInvalid], [oncelog.ErrTooLarge], [oncelog.ErrQueueFull],
@@ -32,10 +33,7 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	if err != nil {
 		return oncelog.Receipt{}, err
 	}
-	if receipts[0].Status == oncelog.Refused {
-		return receipts[0], receipts[0].Err()
-	}
-	return receipts[0], nil
+	return receipts[0], receipts[0].Err()
 }
 
 // PublishBatch is like Publish, but validates the events first.

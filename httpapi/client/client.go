@@ -62,7 +62,6 @@ type settings struct {
 	// timeout is only used if hasTimeout is set.
 	timeout    time.Duration
 	hasTimeout bool
-	conflicts  bool
 	// recovers is set by WithRecovery.
 	recovers bool
 	// logger can be nil.
@@ -117,11 +116,6 @@ func WithConcurrency(n int) Option { return func(s *settings) { s.concurrency = 
 func WithTimeout(d time.Duration) Option {
 	return func(s *settings) { s.timeout, s.hasTimeout = d, true }
 }
-
-// WithConflictErrors makes [Client.Publish] return an [*oncelog.ConflictError], next to the
-// receipt, if the log has another payload for the key of the event. After [Client.PublishBatch],
-// call [oncelog.Receipt.Err] for each receipt.
-func WithConflictErrors() Option { return func(s *settings) { s.conflicts = true } }
 
 // WithLogger makes the client log what it does on its own: when a node stops responding (warning)
 // and responds again (info), and each retry (debug). Workers and views log there what would

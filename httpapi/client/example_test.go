@@ -53,10 +53,10 @@ func ExampleClient_Publish() {
 	switch {
 	case errors.Is(err, oncelog.ErrOutcomeUnknown):
 		fmt.Println("the order may be stored, so retry with the same event")
+	case errors.Is(err, oncelog.ErrConflict):
+		fmt.Println("this event_id is already stored with another payload")
 	case err != nil:
 		fmt.Println("not stored:", err)
-	case receipt.Conflict:
-		fmt.Println("this event_id is already stored with another payload")
 	default:
 		fmt.Println(receipt.Status, "at position", receipt.ID) // "stored" at first, and "duplicate" for a retry
 	}

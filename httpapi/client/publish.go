@@ -22,8 +22,9 @@ import (
 // Events with limits, and the settlements of this client's holds, overtake bulk loads. They have their own
 // requests of up to 64 KiB, and share another 64 MiB with holds.
 //
-// If one of the event's [oncelog.Limits] refuses it, Publish returns an [oncelog.ErrOverLimit] along with
-// the receipt. While a meter of its limits isn't ready, the client retries.
+// Publish returns an error along with the receipt if the event isn't stored: an [oncelog.ErrConflict] if the log has
+// another payload for its key, or an [oncelog.ErrOverLimit] if one of its [oncelog.Limits] refuses it.
+// While a meter of its limits isn't ready, the client retries.
 //
 // If ctx ends before the client sends the event, the error is an [oncelog.ErrNotApplied]. If it
 // ends later, the error is an [oncelog.ErrOutcomeUnknown]. You can always publish the same event
@@ -43,10 +44,7 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 	if err != nil {
 		return receipt, err
 	}
-	if c.conflicts || receipt.Status == oncelog.Refused {
-		return receipt, receipt.Err()
-	}
-	return receipt, nil
+	return receipt, receipt.Err()
 }
 
 // publish publishes a valid event, together with others unless j is nil.

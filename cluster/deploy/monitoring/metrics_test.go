@@ -63,7 +63,7 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 		conflict := anEvent(n.Name() + "0")
 		conflict.Payload = []byte(`{"other":true}`)
 		_, err = n.Client().Publish(t.Context(), conflict)
-		require.NoError(t, err)
+		require.ErrorIs(t, err, oncelog.ErrConflict)
 		free := anEvent(n.Name())
 		free.Topic = "usage"
 		_, err = n.Client().Publish(t.Context(), free)

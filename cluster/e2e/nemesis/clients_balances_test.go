@@ -153,7 +153,7 @@ func (p *payer) book(ctx context.Context, e oncelog.Event, after uint64) bool {
 	defer cancel()
 	n, b := p.node(), history.BookingOf(&e)
 	o := p.begin(n, history.AskPublish)
-	receipt, err := n.Client().Publish(ctx, e)
+	receipt, err := publishOne(ctx, n, e)
 	o.Key, o.Payload, o.Back = e.Key(), otherPayload, p.Now()
 	defer func() { p.Add(o) }()
 	switch {

@@ -143,7 +143,7 @@ func (s *secrets) publishSecret(ctx context.Context, n *cluster.Node, number int
 	defer cancel()
 	e, o := rig.Event(rig.SecretTopic, fmt.Sprint(number)), s.begin(n, history.AskPublish)
 	o.Key, e.Payload = e.Key(), fmt.Appendf(nil, `{"password":%q}`, password)
-	r, err := n.Client().Publish(ctx, e)
+	r, err := publishOne(ctx, n, e)
 	o.Back, o.Outcome = s.Now(), s.outcome(err)
 	if err == nil {
 		o.ID, o.Conflict, o.Outcome = r.ID, r.Conflict, outcomeOf[r.Status]

@@ -110,7 +110,7 @@ func (r *rates) call(ctx context.Context, a *asker, c *race, id string) {
 	e.Timestamp, e.Payload = c.near(a), fmt.Appendf(nil, `{"customer":%d}`, a.random.IntN(customers))
 	e.Limits = oncelog.Limits{c.meter.Name: json.Number(fmt.Sprint(c.most))}
 	o := a.begin(n, history.AskPublish)
-	receipt, err := n.Client().Publish(ctx, e)
+	receipt, err := publishOne(ctx, n, e)
 	o.Key, o.Payload, o.Back = e.Key(), otherPayload, a.Now()
 	switch {
 	case errors.Is(err, oncelog.ErrInvalid) && strings.Contains(err.Error(), "no longer keeps"), receipt.WindowExpired:

@@ -97,7 +97,7 @@ func (r *refunds) runScript(ctx context.Context, charge oncelog.Event) {
 	defer cancel()
 	key, n := refundKey(charge), r.node()
 	o := r.begin(n, history.AskPublish)
-	receipt, err := n.Client().Publish(ctx, oncelog.Event{
+	receipt, err := publishOne(ctx, n, oncelog.Event{
 		Topic: key.Topic, EventID: key.EventID, Timestamp: charge.Timestamp, Source: "script",
 		Payload: fmt.Appendf(nil, `{"usd":"-2.5","customer":%s}`, charge.EventID), Limits: oncelog.Limits{refundedMeter.Name: "0"},
 	})

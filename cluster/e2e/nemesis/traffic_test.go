@@ -259,7 +259,7 @@ func (a *asker) publishOwn(ctx context.Context, e oncelog.Event) uint64 {
 	defer cancel()
 	n := a.node()
 	o := a.begin(n, history.AskPublish)
-	receipt, err := n.Client().Publish(ctx, e)
+	receipt, err := publishOne(ctx, n, e)
 	o.Key, o.Payload, o.Back, o.Outcome = e.Key(), otherPayload, a.Now(), a.outcome(err)
 	if err == nil {
 		o.ID, o.Conflict, o.Outcome = receipt.ID, receipt.Conflict, outcomeOf[receipt.Status]
@@ -306,8 +306,17 @@ func send(ctx context.Context, n *cluster.Node, events []oncelog.Event) ([]oncel
 	if len(events) > 1 {
 		return n.Client().PublishBatch(ctx, events)
 	}
-	r, err := n.Client().Publish(ctx, events[0])
+	r, err := publishOne(ctx, n, events[0])
 	return []oncelog.Receipt{r}, err
+}
+
+// publishOne takes a conflict for a response like any other, because the history records it with its receipt.
+func publishOne(ctx context.Context, n *cluster.Node, e oncelog.Event) (oncelog.Receipt, error) {
+	receipt, err := n.Client().Publish(ctx, e)
+	if errors.Is(err, oncelog.ErrConflict) {
+		return receipt, nil
+	}
+	return receipt, err
 }
 
 // outcome returns the outcome of publishing without receipts.

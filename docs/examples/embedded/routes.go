@@ -59,13 +59,13 @@ func (h routes) put(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	placed := oncelog.Event{Topic: "order", EventID: r.PathValue("id"), Source: "shop", Timestamp: time.Now(), Payload: cart}
-	switch receipt, err := h.events.Publish(r.Context(), placed); {
+	switch _, err := h.events.Publish(r.Context(), placed); {
 	case errors.Is(err, oncelog.ErrInvalid):
 		http.Error(w, err.Error(), http.StatusBadRequest)
+	case errors.Is(err, oncelog.ErrConflict):
+		http.Error(w, "another order has this id", http.StatusConflict)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	case receipt.Conflict:
-		http.Error(w, "another order has this id", http.StatusConflict)
 	default:
 		w.WriteHeader(http.StatusNoContent)
 	}

@@ -110,7 +110,7 @@ func TestCheckAVersion(t *testing.T) {
 			require.NoError(t, err)
 			change.EventID = "account-7/" + version
 			receipt, err := log.Publish(t.Context(), change)
-			require.NoError(t, err)
+			require.Equal(t, receipt.Err(), err)
 			return receipt
 		}
 		winner := write("5", "a")

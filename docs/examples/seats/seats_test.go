@@ -38,8 +38,6 @@ func Confirm(ctx context.Context, log *client.Client, booking oncelog.Event) err
 	switch {
 	case err != nil || receipt.Status == oncelog.Stored:
 		return err
-	case receipt.Conflict:
-		return receipt.Err()
 	case receipt.Erased:
 		return ErrClosed
 	}

@@ -235,7 +235,8 @@ func publishOne(ctx context.Context, c *console.Console, o publishOptions, args 
 		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 			return fmt.Errorf("%w; to publish this event safely again, run: %s", err, o.again(event, payload))
 		}
-		if err != nil && receipt.Status != oncelog.Refused {
+		// A conflict or a refusal has a receipt, which is printed first.
+		if err != nil && receipt.Err() == nil {
 			return err
 		}
 		if warning := o.restampWarning(ctx, log); warning != "" {

@@ -51,10 +51,15 @@ func TestASummaryCountsTheLines(t *testing.T) {
 	url := serve(t, new(fakeLog)) + "/publish/batch"
 	body := good + "\n\n" + good + "\n7\n" + strings.Replace(good, "1}", "2}", 1)
 	res := do(t, "POST", url, body, asLines, asSummary, "Accept: application/json")
-	require.Equal(t, 200, res.StatusCode)
+	require.Equal(t, 422, res.StatusCode, "one invalid line fails the upload")
 	require.Equal(t, "return=summary", res.Header.Get("Preference-Applied"))
 	require.Contains(t, res.text, `{"received":4,"stored":1,"duplicates":2,"conflicts":1,"refused":0,"invalid":1,"rejected":[{"status":"invalid","line":4,`)
 	require.Contains(t, res.text, `"conflict":true,"line":5}]}`)
+
+	corrected := strings.Replace(body, "\n7\n", "\n"+strings.Replace(good, `"event_id":"`, `"event_id":"new-`, 1)+"\n", 1)
+	res = do(t, "POST", url, corrected, asLines, asSummary, "Accept: application/json")
+	require.Equal(t, 200, res.StatusCode)
+	require.Contains(t, res.text, `{"received":4,"stored":1,"duplicates":3,"conflicts":1,"refused":0,"invalid":0,`)
 
 	invalid := call(t, new(fakeLog), "POST", "/publish/batch", strings.Repeat("7\n", 500), asLines, asSummary)
 	require.Equal(t, 422, invalid.Code)

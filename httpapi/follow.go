@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const (
@@ -32,7 +33,7 @@ func (s *Server) follow(
 	if _, given := p.value("wait"); given || q.Order != oncelog.ByID {
 		return badRequest("a live stream has the events in id order and waits for them: leave out order and wait")
 	}
-	if err := resume(r.Header, &q); err != nil {
+	if err := resume(r, &q); err != nil {
 		return err
 	}
 	ctx, end := context.WithCancelCause(r.Context())
@@ -48,7 +49,7 @@ func (s *Server) follow(
 	if q.Limit > 0 {
 		l.left = q.Limit
 	}
-	warn := s.warnerFor(w, r, q, movingStartWarnings(r)...)
+	warn := s.warnerFor(w, r, q)
 	l.check = func(newest uint64, c oncelog.Consistency) error {
 		warn() // the node has caught up, or has given up on that
 		return s.checkPlace(w.Header(), p, placeOf(r, p, &q), newest, c)
@@ -109,8 +110,8 @@ func (l *liveStream) putOff(p wire.Problem, retry time.Duration) {
 }
 
 // resume makes a query begin after the last event that a client has seen.
-func resume(h http.Header, q *oncelog.Query) error {
-	value := h.Get("Last-Event-ID")
+func resume(r *http.Request, q *oncelog.Query) error {
+	value := r.Header.Get("Last-Event-ID")
 	if value == "" {
 		return nil
 	}
@@ -120,7 +121,20 @@ func resume(h http.Header, q *oncelog.Query) error {
 	}
 	q.After = max(q.After, seen)
 	q.Whole = max(q.Whole, q.After+1)
+	// A client reconnects with the same URL. A start such as "now" has moved on by then, past the events of the break.
+	if isRelative(r.URL.Query().Get("since")) {
+		q.Since = time.Time{}
+	}
 	return nil
+}
+
+// isRelative reports whether a time in a query depends on the current time.
+func isRelative(text string) bool {
+	in := func(year int) time.Time {
+		at, _ := query.ParseTime(text, time.UTC, time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC))
+		return at
+	}
+	return !in(2000).Equal(in(2010))
 }
 
 // liveStream sends the events that match a query as server-sent events.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
@@ -240,6 +241,28 @@ func TestLiveStreamWithoutAQuorum(t *testing.T) {
 		require.True(t, f.aborted, "the node has heard of no leader")
 		require.Contains(t, f.next(), "id: 1\n")
 	})
+}
+
+func TestAReconnectLosesNoEventToARelativeStart(t *testing.T) {
+	t.Parallel()
+	log := new(fakeLog).fill(3, `{}`) // one event a second, from 2025-12-19T00:00:00Z
+	later := func(c *httpapi.Config) {
+		c.Clock = func() time.Time { return time.Date(2027, 1, 1, 1, 0, 0, 0, time.UTC) }
+	}
+	eventsAfter := func(since, lastEventID string) (events int) {
+		synctest.Test(t, func(t *testing.T) {
+			f := followAt(t, newServer(t, log, later), "/events?before=4&since="+since, lastEventID, link{})
+			<-f.ended
+			require.Empty(t, f.header.Get(wire.WarningsHeader))
+			events = strings.Count(f.next(), `"event_id"`)
+		})
+		return events
+	}
+	for _, since := range []string{"now", "2s", "today", "this-year"} {
+		require.Zero(t, eventsAfter(since, ""), "the first request starts at %s", since)
+		require.Equal(t, 2, eventsAfter(since, "1"), since)
+	}
+	require.Equal(t, 1, eventsAfter("2025-12-19T00:00:02Z", "1"), "an absolute time still applies")
 }
 
 // After an error status, a browser would never reconnect.

@@ -24,42 +24,26 @@ func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Wa
 }
 
 // warnerFor returns a function that adds the warnings about a request for events to its response. Only
-// its first call has an effect. The known warnings are added in any case.
-func (s *Server) warnerFor(w http.ResponseWriter, r *http.Request, q oncelog.Query, known ...oncelog.Warning) (warn func()) {
+// its first call has an effect.
+func (s *Server) warnerFor(w http.ResponseWriter, r *http.Request, q oncelog.Query) (warn func()) {
 	return sync.OnceFunc(func() {
 		asked := r.URL.Query()
 		a := oncelog.Aggregation{Query: q, Zone: asked.Get("zone")}
 		// A reader who follows links or reconnects has had the review with the first response.
 		if asked.Has("log") && asked.Has("after") || r.Header.Get("Last-Event-ID") != "" {
-			wire.SetWarnings(w.Header(), append(query.Doubts(a), known...))
+			wire.SetWarnings(w.Header(), query.Doubts(a))
 			return
 		}
 		// A client that has closed its sending side still gets a response.
 		ctx, reviewed := untilClientLeaves(context.WithoutCancel(r.Context()), r)
 		defer reviewed()
-		warnings := append(s.review(ctx, a), known...)
+		warnings := s.review(ctx, a)
 		// "oncelog erase" stops at any warning. It always sends a time of day, so only a bare date gets this one.
 		if _, err := time.Parse(time.DateOnly, asked.Get("until")); err == nil {
 			warnings = append(warnings, query.LastDayWarnings(q.Since, q.Until, a.Zone)...)
 		}
 		wire.SetWarnings(w.Header(), warnings)
 	})
-}
-
-// movingStartWarnings returns a warning if the since of a live stream depends on the current time. A client that
-// reconnects sends the same URL, so the stream then starts later.
-func movingStartWarnings(r *http.Request) []oncelog.Warning {
-	since := r.URL.Query().Get("since")
-	startIn := func(year int) time.Time {
-		start, _ := query.ParseTime(since, time.UTC, time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC))
-		return start
-	}
-	if startIn(2000).Equal(startIn(2010)) {
-		return nil
-	}
-	const detail = "it moves ahead each time the stream reconnects, which can skip events; " +
-		"replace it with after=last for new events only, or with an absolute time"
-	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "since", Value: since, Detail: detail}}
 }
 
 // keepWarnings returns a warning if the definition of an existing meter has another keep, which changes nothing.

@@ -66,24 +66,6 @@ func TestPermalinksKeepTheirMeaningOfBrackets(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, log.get(t, "/events?lists=false").Code)
 }
 
-func TestALiveStreamWithARelativeStartGetsAWarning(t *testing.T) {
-	t.Parallel()
-	warnings := func(since string, headers ...string) string {
-		w := call(t, new(fakeLog).fill(1, `{}`), "HEAD", "/events?since="+since, "", headers...)
-		require.Equal(t, http.StatusOK, w.Code)
-		return w.Header().Get(wire.WarningsHeader)
-	}
-	const live = "Accept: text/event-stream"
-	for _, since := range []string{"now", "5m", "today", "this-year"} {
-		require.Contains(t, warnings(since, live), "after=last", since)
-		require.Contains(t, warnings(since, live, "Last-Event-ID: 1"), "after=last", since)
-		require.Empty(t, warnings(since), "links have absolute times")
-	}
-	for _, since := range []string{"2026-03", "2026-03-01T00:00:00+01:00", "1772323200"} {
-		require.Empty(t, warnings(since, live), since)
-	}
-}
-
 func TestOnlyTotalsWarnOfADayWithoutItsLastSecond(t *testing.T) {
 	t.Parallel()
 	log := newScanner(`{}`)

@@ -111,8 +111,10 @@ def names(given: Names | None) -> list[str]:
 
 
 def select(topics: Names | None) -> dict[str, list[str]]:
-    # Only "topics" takes prefixes, and only "topic" warns about a misspelled name.
     listed = names(topics)
+    if topics is not None and not listed:  # Without the parameter, a tenant with no topics would get everyone's events.
+        raise Invalid("topics is empty; to select all topics, leave it out")
+    # Only "topics" takes prefixes, and only "topic" warns about a misspelled name.
     return {"topics" if any(name.endswith("*") for name in listed) else "topic": listed}
 
 

@@ -62,6 +62,9 @@ export function names(given = []) {
 /** @internal Only "topics" takes prefixes, and only "topic" warns about a misspelled name. */
 export function select(topics) {
     const listed = names(topics);
+    // Without the parameter, a tenant with no topics would get everyone's events.
+    if (topics !== undefined && listed.length === 0)
+        throw new Invalid("topics is empty; to select all topics, leave it out");
     return { [listed.some((name) => name.endsWith("*")) ? "topics" : "topic"]: listed };
 }
 /** @internal Turns an object into conditions. Its values are quoted, so they can come from a customer. */

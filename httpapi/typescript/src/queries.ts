@@ -63,6 +63,8 @@ export function names(given: Names = []): readonly string[] {
 /** @internal Only "topics" takes prefixes, and only "topic" warns about a misspelled name. */
 export function select(topics: Names | undefined): object {
   const listed = names(topics);
+  // Without the parameter, a tenant with no topics would get everyone's events.
+  if (topics !== undefined && listed.length === 0) throw new Invalid("topics is empty; to select all topics, leave it out");
   return { [listed.some((name) => name.endsWith("*")) ? "topics" : "topic"]: listed };
 }
 

@@ -73,6 +73,18 @@ func TestWhereIsLiteral(t *testing.T) {
 	})
 }
 
+// A service passes the topics of a tenant who has none yet.
+func TestAnEmptyListOfTopicsDoesNotSelectAll(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(numbered(0, 3)...)
+		none := with{"topics": []string{}}
+		s.log.call("aggregate", none).fails("Invalid", "topics is empty")
+		s.log.call("events", none).object().call("take", 1).fails("Invalid", "topics is empty")
+		all := s.log.call("events", with{}).object().call("take", 1).ok()
+		require.Len(s, decode[[]obj](s.T, all.Result), 1)
+	})
+}
+
 func TestTotalsReportMistakes(t *testing.T) {
 	each(t, func(s *scene) {
 		s.log.call("aggregate", with{"topics": []string{s.name}}).returns(`{"warnings":[{"code":"unknown_topic"}]}`)

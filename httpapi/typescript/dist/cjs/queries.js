@@ -68,6 +68,9 @@ exports.names = names;
 /** @internal Only "topics" takes prefixes, and only "topic" warns about a misspelled name. */
 function select(topics) {
     const listed = names(topics);
+    // Without the parameter, a tenant with no topics would get everyone's events.
+    if (topics !== undefined && listed.length === 0)
+        throw new errors_js_1.Invalid("topics is empty; to select all topics, leave it out");
     return { [listed.some((name) => name.endsWith("*")) ? "topics" : "topic"]: listed };
 }
 exports.select = select;

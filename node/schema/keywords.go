@@ -53,10 +53,20 @@ var keywords = func() map[string]keyword {
 // keywordNames is sorted, so that a suggestion doesn't depend on chance.
 var keywordNames = slices.Sorted(maps.Keys(keywords))
 
-// habits has the remedies for the keywords of other languages for schemas.
-var habits = map[string]string{
+// textKeywords has the keywords that check something, and whose value can be a text.
+var textKeywords = strings.Fields("$ref $dynamicRef $recursiveRef const format pattern type")
+
+// typeNames has the values of the keyword type.
+var typeNames = strings.Fields("array boolean integer null number object string")
+
+// hints has the remedies for keywords that generators add, and that no check depends on.
+var hints = map[string]string{
 	"nullable": `to allow null, add "null" to the type, as in "type": ["string", "null"]`,
 	"optional": `a field is optional unless "required" lists it`,
+}
+
+// habits has the remedies for the checks of other languages for schemas.
+var habits = map[string]string{
 	"min":      `did you mean "minimum", "minLength" or "minItems"?`,
 	"max":      `did you mean "maximum", "maxLength" or "maxItems"?`,
 	"regex":    `did you mean "pattern"?`,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,18 +13,31 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// maxWarnings limits the warnings about one schema.
+// maxWarnings limits the warnings about one schema, and also its mistakes.
 const maxWarnings = 20
 
-// Warnings returns the places where a valid schema probably doesn't check what its author thinks. JSON
-// Schema ignores whatever it doesn't understand, so a misspelled keyword is no error. The Value of a
-// warning is a pointer into the document. An invalid schema has no warnings.
-func Warnings(document []byte) []oncelog.Warning {
+// Warnings returns the places where a valid schema probably doesn't check what its author thinks. The Value
+// of a warning is a pointer into the document. The errors of [Vet] aren't among the warnings.
+func Warnings(document []byte) []oncelog.Warning { return review(document).found }
+
+// Vet returns an [*oncelog.ValidationError] if a new schema is invalid, or if a part of it is surely meant to check
+// something, but doesn't. [Compile] accepts such parts, because stored schemas may have them.
+func Vet(document []byte) error {
+	if _, err := Compile(document); err != nil {
+		return err
+	}
+	if mistakes := review(document).mistakes; len(mistakes) > 0 {
+		return &oncelog.ValidationError{Fields: mistakes, What: "schema"}
+	}
+	return nil
+}
+
+func review(document []byte) (r reviewer) {
 	doc, all, faults := newBareChecker().compile(document)
 	if faults != nil {
-		return nil
+		return r
 	}
-	r := reviewer{doc: doc, leadsOn: make(map[string]bool)}
+	r = reviewer{doc: doc, leadsOn: make(map[string]bool)}
 	for _, s := range all {
 		for path := pathOf(s); len(path) > 0 && !r.leadsOn[pointer(path)]; path = path[:len(path)-1] {
 			r.leadsOn[pointer(path)] = true
@@ -35,24 +47,27 @@ func Warnings(document []byte) []oncelog.Warning {
 		r.review(s)
 	}
 	slices.SortStableFunc(r.found, func(a, b oncelog.Warning) int { return cmp.Compare(a.Value, b.Value) })
-	return r.found[:min(len(r.found), maxWarnings)]
+	slices.SortStableFunc(r.mistakes, func(a, b oncelog.FieldError) int { return cmp.Compare(a.Pointer, b.Pointer) })
+	r.found = r.found[:min(len(r.found), maxWarnings)]
+	r.mistakes = r.mistakes[:min(len(r.mistakes), maxWarnings)]
+	return r
 }
 
-// reviewer collects the warnings about a document.
+// reviewer collects the warnings about a document, and its mistakes.
 type reviewer struct {
 	doc any
 	// leadsOn has the pointers that lead to a subschema. A $ref can lead into a member with any name.
-	leadsOn map[string]bool
-	found   []oncelog.Warning
+	leadsOn  map[string]bool
+	found    []oncelog.Warning
+	mistakes []oncelog.FieldError
 }
 
 func (r *reviewer) warn(path []string, detail string) {
-	w := oncelog.Warning{Code: oncelog.WarnDoubtful, Detail: detail}
-	if len(path) > 0 {
-		w.Parameter = "schema"
-		w.Value = pointer(path)
-	}
-	r.found = append(r.found, w)
+	r.found = append(r.found, oncelog.Warning{Code: oncelog.WarnDoubtful, Parameter: "schema", Value: pointer(path), Detail: detail})
+}
+
+func (r *reviewer) reject(path []string, detail string) {
+	r.mistakes = append(r.mistakes, oncelog.FieldError{Pointer: pointer(path), Detail: detail})
 }
 
 func (r *reviewer) review(s *jsonschema.Schema) {
@@ -71,7 +86,7 @@ func (r *reviewer) review(s *jsonschema.Schema) {
 				r.warn(at, "checks nothing"+reason)
 			}
 		case !known && !strings.HasPrefix(name, "x-") && !r.leadsOn[pointer(at)]:
-			r.warn(at, "isn't a keyword, so it checks nothing; "+remedyFor(name, value))
+			r.reviewUnknown(at, name, value)
 		}
 	}
 	if hasEmptyEnum(s, r.doc) {
@@ -85,7 +100,7 @@ func (r *reviewer) review(s *jsonschema.Schema) {
 	}
 }
 
-// reviewRoot warns if the document as a whole isn't a schema for payloads. It reports whether the
+// reviewRoot notes if the document as a whole isn't a schema for payloads. It reports whether the
 // document is a schema at all.
 func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool {
 	if s.Types != nil && !slices.Contains(s.Types.ToStrings(), "object") {
@@ -109,14 +124,15 @@ func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool
 		return hasRequired || members["properties"] != nil || members["$schema"] != nil
 	})
 	// A field that is described outside "properties" can contain a schema too, but is a different mistake.
-	if inner == nil || written["type"] == "object" && len(inner) == 1 {
+	// So can a note, which is no mistake at all.
+	if inner == nil || strings.HasPrefix(inner[0], "x-") || written["type"] == "object" && len(inner) == 1 {
 		return true
 	}
 	detail := "the document checks nothing, but contains a schema at " + pointer(inner) + "; set only that part"
 	if len(inner) > 1 { // It's one of several definitions, and may need the others.
 		detail += fmt.Sprintf(`, or add "$ref": "#%s"`, pointer(inner))
 	}
-	r.warn(nil, detail)
+	r.reject(nil, detail)
 	return false
 }
 
@@ -153,18 +169,35 @@ func allows(s *jsonschema.Schema, name string) bool {
 	return slices.Contains(types, name) || name == "number" && slices.Contains(types, "integer")
 }
 
-// remedyFor guesses what an unknown keyword was meant to be.
-func remedyFor(name string, value any) string {
-	if remedy, ok := habits[name]; ok {
-		return remedy
+// reviewUnknown guesses what an unknown keyword was meant to be. Generators and people add notes under all kinds of
+// names, so it only rejects a field or a misspelled check.
+func (r *reviewer) reviewUnknown(at []string, name string, value any) {
+	const (
+		ignored = "isn't a keyword, so it checks nothing; "
+		move    = `describe a field within "properties", and begin the name of a note with "x-"`
+	)
+	meant := query.Closest(name, keywordNames)
+	_, isText := value.(string)
+	switch {
+	case hints[name] != "":
+		r.warn(at, ignored+hints[name])
+	case habits[name] != "":
+		r.reject(at, ignored+habits[name])
+	case describesField(value):
+		r.reject(at, ignored+move)
+	case meant == "":
+		r.warn(at, ignored+move)
+	// A text is a note unless the keyword takes one. For example, "note" isn't a misspelled "not".
+	case keywords[meant].note || isText && !slices.Contains(textKeywords, meant):
+		r.warn(at, ignored+fmt.Sprintf("did you mean %q?", meant))
+	default:
+		r.reject(at, ignored+fmt.Sprintf("did you mean %q?", meant))
 	}
+}
+
+// describesField reports whether a value looks like the schema of a field.
+func describesField(value any) bool {
 	members, _ := value.(map[string]any)
-	isSchema := slices.ContainsFunc(slices.Collect(maps.Keys(members)), func(name string) bool {
-		_, isText := members[name].(string)
-		return name == "type" && isText || name == "enum" || name == "$ref"
-	})
-	if meant := query.Closest(name, keywordNames); meant != "" && !isSchema {
-		return fmt.Sprintf("did you mean %q?", meant)
-	}
-	return `describe a field within "properties", and begin the name of a note with "x-"`
+	name, _ := members["type"].(string)
+	return slices.Contains(typeNames, name) || members["enum"] != nil || members["$ref"] != nil
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 const draft7 = `"$schema":"http://json-schema.org/draft-07/schema#"`
@@ -13,8 +15,7 @@ const draft7 = `"$schema":"http://json-schema.org/draft-07/schema#"`
 // warningsAbout returns the warnings about a valid schema, one per line.
 func warningsAbout(t *testing.T, document string) string {
 	t.Helper()
-	_, err := Compile([]byte(document))
-	require.NoError(t, err, document)
+	require.NoError(t, Vet([]byte(document)), document)
 	var lines []string
 	for _, w := range Warnings([]byte(document)) {
 		lines = append(lines, w.Value+" "+w.Detail)
@@ -22,7 +23,7 @@ func warningsAbout(t *testing.T, document string) string {
 	return strings.Join(lines, "\n")
 }
 
-func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
+func TestANewSchemaMustCheckWhatItSeemsTo(t *testing.T) {
 	const inner = `{"required":["a"]}`
 	for _, tc := range [][2]string{
 		{`{"requried":["a"]}`, `/requried isn't a keyword, so it checks nothing; did you mean "required"?`},
@@ -31,17 +32,36 @@ func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
 		{field(`{"ref":"#"}`), `/properties/a/ref isn't a keyword, so it checks nothing; did you mean "$ref"?`},
 		{field(`{"items":{"anyOf":[{"minlength":1}]}}`), `/properties/a/items/anyOf/0/minlength isn't`},
 		{`{"properties":{"a/b c":{"min":1}}}`, `/properties/a~1b c/min isn't a keyword, so it checks nothing; did you`},
-		{`{"$defs":{"unused":{"typ":"null"}}}`, `/$defs/unused/typ isn't a keyword`},
-		{field(`{"type":"string","nullable":true}`), `add "null" to the type`},
+		{`{"$defs":{"unused":{"tpye":"null"}}}`, `/$defs/unused/tpye isn't a keyword`},
 		{`{"tokens":{"type":"integer"}}`, `describe a field within "properties"`},
-		{`{"type":"object","user":` + inner + `}`, `/user isn't a keyword, so it checks nothing; describe a field`},
-		{`{"customer":"acme"}`, `/customer isn't a keyword`},
-
 		{`{"topic":"usage","schema":` + inner + `}`, "checks nothing, but contains a schema at /schema; set only"},
 		{`{"$jsonSchema":` + inner + `}`, "contains a schema at /$jsonSchema"},
 		{`{"$defs":{"Usage":` + inner + `}}`, `add "$ref": "#/$defs/Usage"`},
 		{`{"openapi":"3.1.0","components":{"schemas":{"U":` + inner + `}}}`, "a schema at /components/schemas/U;"},
 		{`{"subject":"usage","schema":"{\"required\":[\"a\"]}"}`, "contains a schema at /schema"},
+	} {
+		document := []byte(tc[0])
+		var invalid *oncelog.ValidationError
+		require.ErrorAs(t, Vet(document), &invalid, tc[0])
+		require.Len(t, invalid.Fields, 1, tc[0])
+		assert.Contains(t, invalid.Fields[0].Pointer+" "+invalid.Fields[0].Detail, tc[1], tc[0])
+		assert.Empty(t, Warnings(document), tc[0])
+		_, err := Compile(document)
+		assert.NoError(t, err, "a stored schema must still load")
+	}
+}
+
+func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
+	const inner = `{"required":["a"]}`
+	for _, tc := range [][2]string{
+		{field(`{"type":"string","nullable":true}`), `add "null" to the type`},
+		{`{"type":"object","user":` + inner + `}`, `/user isn't a keyword, so it checks nothing; describe a field`},
+		{`{"customer":"acme"}`, `/customer isn't a keyword`},
+		{`{"$defs":{"unused":{"typ":"null"}}}`, `/$defs/unused/typ isn't a keyword`},
+		{`{"note":"ask billing first"}`, `/note isn't a keyword`},
+		{`{"descriptio":"usage"}`, `did you mean "description"?`},
+		{`{"origin":{"type":"generated"}}`, `/origin isn't a keyword`},
+
 		{`{"properties":{"event_id":true,"payload":` + inner + `}}`, "/properties/payload suggests a schema for whole"},
 		{`{"type":"array"}`, "/type rejects every event"},
 		{`{"enum":[]}`, "/enum is empty, so it rejects every value"},
@@ -68,6 +88,7 @@ func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
 func TestOrdinarySchemasGetNoWarning(t *testing.T) {
 	for _, document := range []string{
 		`true`, `false`, `{}`, `{"type":"object"}`, `{"title":"Anything","x-owner":{"requried":1}}`,
+		`{"x-draft":{"required":["a"]}}`,
 		`{"properties":{"requried":true,"type":{"const":{"min":1}},"payload":true},"default":{"foo":1}}`,
 		`{"type":"object","examples":[{"required":true}]}`,
 		field(`{"type":["integer","null"],"minimum":0,"format":"int64","example":3}`),

@@ -109,7 +109,7 @@ func (r *Registry) Set(ctx context.Context, s oncelog.Schema) (pending []string,
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	if _, err := schema.Compile(s.Document); err != nil {
+	if err := schema.Vet(s.Document); err != nil {
 		return nil, err
 	}
 	return r.change(ctx, s)

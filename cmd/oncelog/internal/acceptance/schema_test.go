@@ -39,20 +39,33 @@ func TestSchemaCommands(t *testing.T) {
 	require.Contains(t, r.err, "/payload/tokens must be an integer")
 	require.Contains(t, good(t, "", "publish", "--topic=usage", "--event-id=2", `{"tokens":"lots"}`, target), "duplicate")
 
+	put := func(document string) (status int, body string) {
+		request, err := http.NewRequestWithContext(t.Context(), "PUT", url+"/schemas?topic=usage", strings.NewReader(document))
+		require.NoError(t, err)
+		request.Header.Set("Content-Type", "application/json")
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(t, err)
+		text, err := io.ReadAll(response.Body)
+		require.NoError(t, errors.Join(err, response.Body.Close()))
+		return response.StatusCode, string(text)
+	}
 	const misspelled = `{"requried":["tokens"]}`
-	const warned = `{"topic":"b","pending":[],"warnings":[{"code":"doubtful","parameter":"schema","value":"/requried",
-		"detail":"isn't a keyword, so it checks nothing; did you mean \"required\"?"}]}`
-	r = do(t, misspelled, "schema", "set", "b", "-", "--json", target)
-	require.Contains(t, r.err, `warning: schema "/requried": isn't a keyword`)
-	require.JSONEq(t, warned, r.out)
-	put, err := http.NewRequestWithContext(t.Context(), "PUT", url+"/schemas?topic=b", strings.NewReader(misspelled))
-	require.NoError(t, err)
-	put.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(put)
-	require.NoError(t, err)
-	body, err := io.ReadAll(response.Body)
-	require.NoError(t, errors.Join(err, response.Body.Close()))
-	require.JSONEq(t, warned, string(body))
+	working := good(t, "", "schema", "show", "usage", target)
+	r = do(t, misspelled, "schema", "set", "usage", "-", target)
+	require.Equal(t, cli.ExitFailed, r.status)
+	require.Regexp(t, `(?s)/requried isn't a keyword.*"required"`, r.err)
+	status, body := put(misspelled)
+	require.Equal(t, http.StatusUnprocessableEntity, status)
+	require.Contains(t, body, `"pointer":"/requried"`)
+	require.Equal(t, working, good(t, "", "schema", "show", "usage", target))
+
+	const generated = `{"nullable":true}`
+	r = do(t, generated, "schema", "set", "usage", "-", "--json", target)
+	require.Contains(t, r.err, `warning: schema "/nullable": isn't a keyword`)
+	require.Contains(t, r.out, `"/nullable"`)
+	status, body = put(generated)
+	require.Equal(t, http.StatusOK, status)
+	require.JSONEq(t, r.out, body)
 
 	good(t, "", "schema", "remove", "usage", target)
 	require.Contains(t, do(t, "", "schema", "show", "usage", target).err, `there is no schema for "usage"`)

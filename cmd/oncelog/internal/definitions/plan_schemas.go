@@ -24,6 +24,9 @@ func (p *Plan) planSchema(s listed[oncelog.Schema]) {
 		}
 		action = Change
 	}
+	if err := schema.Vet(s.want.Document); err != nil {
+		p.refuse(s.table, "", "%v", err)
+	}
 	for _, w := range schema.Warnings(s.want.Document) {
 		p.warn(s.table, "", "%s", w)
 	}

@@ -172,7 +172,10 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	// The node would warn too, but a person should see the warnings before the question, and in a dry run.
+	// The node checks this too, but a person should see the mistakes and warnings before the question, and in a dry run.
+	if err := validator.Vet(s.Document); err != nil {
+		return err
+	}
 	warnings := validator.Warnings(s.Document)
 	for _, w := range warnings {
 		c.Say("warning: %s", w)

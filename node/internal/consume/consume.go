@@ -235,16 +235,38 @@ func (k *Keeper) ConsumerSettings(ctx context.Context, name string) (s oncelog.C
 func (k *Keeper) PutConsumer(
 	ctx context.Context, name string, s oncelog.ConsumerSettings,
 ) (oncelog.Consumer, bool, error) {
-	put, _, err := k.planPut(ctx, name, s)
-	if err != nil {
-		return oncelog.Consumer{}, false, err
+	for {
+		put, state, err := k.planPut(ctx, name, s)
+		if err != nil {
+			return oncelog.Consumer{}, false, err
+		}
+		existing := state.Find(name)
+		created, err := k.propose(ctx, name, append(guardOf(existing), raftfsm.NewPutConsumer(put))...)
+		if isOutdated(err) {
+			continue
+		}
+		if err != nil {
+			return oncelog.Consumer{}, false, err
+		}
+		shown, err := k.Consumer(ctx, name)
+		return shown, existing == nil && created == 1, err
 	}
-	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(put))
-	if err != nil {
-		return oncelog.Consumer{}, false, err
+}
+
+// guardOf returns an operation that fails its batch if an existing consumer was removed, or got another selection. A
+// change that was planned for that consumer has no start, so it would create one that repeats the whole log.
+func guardOf(existing *consumer.Consumer) []raftfsm.Operation {
+	if existing == nil {
+		return nil
 	}
-	shown, err := k.Consumer(ctx, name)
-	return shown, created == 1, err
+	// A claim without a worker and without lanes only compares the selection.
+	guard := consumer.Take{Name: existing.Name, Selection: consumer.SelectionOf(&existing.Settings)}
+	return []raftfsm.Operation{raftfsm.NewTakeLanes(guard)}
+}
+
+// isOutdated reports whether a guard has failed, so the change must be planned again.
+func isOutdated(err error) bool {
+	return errors.Is(err, consumer.ErrChanged) || errors.Is(err, oncelog.ErrNotFound)
 }
 
 // planPut checks a consumer's settings, and catches up. It returns the change, and the state that it was tried on.

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -29,7 +28,7 @@ func (k *Keeper) DefineConsumer(
 			return oncelog.Consumer{}, false, fmt.Errorf("%w: the consumer %q gets other events", oncelog.ErrUnauthorized, name)
 		}
 		_, err = k.propose(ctx, name, guardedPut(put, state)...)
-		if errors.Is(err, consumer.ErrChanged) {
+		if isOutdated(err) {
 			continue
 		}
 		if err != nil {
@@ -40,20 +39,20 @@ func (k *Keeper) DefineConsumer(
 	}
 }
 
-// guardedPut returns a batch that applies put, or fails as a whole with [consumer.ErrChanged] if the consumer's
-// selection differs from the selection in state.
+// guardedPut returns a batch that applies put, or fails as a whole if the consumer's selection differs from the
+// selection in state.
 func guardedPut(put consumer.Put, state consumer.State) []raftfsm.Operation {
 	bare := put
 	bare.Settings.Topics, bare.Settings.Source, bare.Settings.Where = nil, "", nil
-	expected := state.Change(0)
-	created, _ := expected.Put(&bare) // planPut has tried it
-	// A claim without a worker and without lanes only compares the selection.
-	guard := consumer.Take{Name: put.Name, Selection: consumer.SelectionOf(&expected.Find(put.Name).Settings)}
-	batch := []raftfsm.Operation{raftfsm.NewPutConsumer(bare), raftfsm.NewTakeLanes(guard)}
-	if created == 1 {
-		batch = append(batch, raftfsm.NewPutConsumer(put))
+	if existing := state.Find(put.Name); existing != nil {
+		return append(guardOf(existing), raftfsm.NewPutConsumer(bare))
 	}
-	return batch
+	// The guard needs a consumer to compare, so this first creates one without a selection.
+	expected := state.Change(0)
+	_, _ = expected.Put(&bare) // planPut has tried it
+	batch := []raftfsm.Operation{raftfsm.NewPutConsumer(bare)}
+	batch = append(batch, guardOf(expected.Find(put.Name))...)
+	return append(batch, raftfsm.NewPutConsumer(put))
 }
 
 // keepsSelection reports whether wanted only repeats or omits the current topics, source and conditions.

@@ -73,3 +73,28 @@ func TestDefiningNoticesARequestThatOvertakesIt(t *testing.T) {
 		})
 	}
 }
+
+// Workers repeat their consumer's settings. If a person removes the consumer just then, they create a new one.
+func TestAConsumerThatIsRemovedDuringARepeatStartsLikeANewOne(t *testing.T) {
+	t.Parallel()
+	for name, put := range map[string]func(*Keeper, context.Context, string, oncelog.ConsumerSettings) (oncelog.Consumer, bool, error){
+		"put": (*Keeper).PutConsumer, "define": (*Keeper).DefineConsumer,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			k, settings := newKeeper(t), oncelog.ConsumerSettings{After: oncelog.Newest}
+			k.put(settings)
+			k.publish("a", "a", "a")
+			k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+				k.fake.ProposeFunc = k.operate
+				require.NoError(t, k.RemoveConsumer(ctx, "c"))
+				return k.operate(ctx, operations...)
+			}
+			shown, created, err := put(k.Keeper, t.Context(), "c", settings)
+			require.NoError(t, err)
+			require.EqualValues(t, 3, shown.Done, "it must not repeat the old events")
+			require.Equal(t, oncelog.NoLimit, shown.MaxAttempts)
+			require.True(t, created)
+		})
+	}
+}

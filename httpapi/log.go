@@ -124,7 +124,7 @@ type Operator interface {
 	// Unfence lets a fenced log continue after all. Without force, it returns an [oncelog.ErrRefused]
 	// while the other log is accepting events.
 	Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error)
-	// Dismiss stops reporting the lost changes with these ids, and returns those that remain.
+	// Dismiss stops reporting the lost changes with these ids, and returns the remaining changes.
 	Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error)
 }
 

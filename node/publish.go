@@ -36,7 +36,7 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	return receipts[0], receipts[0].Err()
 }
 
-// PublishBatch is like Publish, but validates the events first.
+// PublishBatch stores events that haven't passed the API's validation, such as a refund.
 func (s service) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	checked, err := wire.CheckedBatch(events)
 	if err != nil {

@@ -23,8 +23,8 @@ import (
 // requests of up to 64 KiB, and share another 64 MiB with holds.
 //
 // Publish returns an error along with the receipt if the event isn't stored: an [oncelog.ErrConflict] if the log has
-// another payload for its key, or an [oncelog.ErrOverLimit] if one of its [oncelog.Limits] refuses it.
-// While a meter of its limits isn't ready, the client retries.
+// another payload for its key, or an [oncelog.ErrOverLimit] if one of its [oncelog.Limits] refuses it. While
+// a meter of its limits isn't ready, the client retries.
 //
 // If ctx ends before the client sends the event, the error is an [oncelog.ErrNotApplied]. If it
 // ends later, the error is an [oncelog.ErrOutcomeUnknown]. You can always publish the same event

@@ -124,7 +124,7 @@ func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool
 		return hasRequired || members["properties"] != nil || members["$schema"] != nil
 	})
 	// A field that is described outside "properties" can contain a schema too, but is a different mistake.
-	// So can a note, which is no mistake at all.
+	// A note can contain anything.
 	if inner == nil || strings.HasPrefix(inner[0], "x-") || written["type"] == "object" && len(inner) == 1 {
 		return true
 	}

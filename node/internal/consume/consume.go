@@ -254,7 +254,7 @@ func (k *Keeper) PutConsumer(
 }
 
 // guardOf returns an operation that fails its batch if an existing consumer was removed, or got another selection. A
-// change that was planned for that consumer has no start, so it would create one that repeats the whole log.
+// change that was planned for that consumer has no start, so it would create a consumer at position 0.
 func guardOf(existing *consumer.Consumer) []raftfsm.Operation {
 	if existing == nil {
 		return nil

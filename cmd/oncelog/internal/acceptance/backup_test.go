@@ -223,7 +223,7 @@ func TestAWrongNameListsTheBackups(t *testing.T) {
 	}
 }
 
-// A service that still runs the removed command must fail, and say what to do.
+// A service that still runs the removed command must fail, and name the remedy.
 func TestTheRemovedContinuousBackupNamesItsSuccessor(t *testing.T) {
 	t.Parallel()
 	for _, flags := range [][]string{nil, {"--dir", t.TempDir(), "--to=s3:bucket/oncelog", "--timeout", "1m"}} {

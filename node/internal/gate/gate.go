@@ -64,7 +64,7 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	}
 	members := g.Roster.Members()
 	if kind <= released {
-		return g.checkHeard(members, kind)
+		return g.checkReported(members, kind)
 	}
 	known := g.known(members, g.Roster.AskMembers(ctx))
 	var unheard error
@@ -82,13 +82,15 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	return unheard
 }
 
-// checkHeard returns an error if a member has reported that it lacks a kind. Someone has then skipped a release in a
+// checkReported returns an error if a member has reported that it lacks a kind. Someone has then skipped a release in a
 // rolling upgrade, and the command would stop each node that isn't upgraded yet.
-func (g *Gate) checkHeard(members map[uuid.UUID]string, kind raftfsm.Kind) error {
+func (g *Gate) checkReported(members map[uuid.UUID]string, kind raftfsm.Kind) error {
+	reported := g.FSM.Kinds()
 	g.mu.Lock()
-	defer g.mu.Unlock()
+	maps.Copy(reported, g.heard)
+	g.mu.Unlock()
 	for id, name := range members {
-		if latest, ok := g.heard[id]; ok && latest < kind {
+		if latest, ok := reported[id]; ok && latest < kind {
 			return earlierVersion(name)
 		}
 	}

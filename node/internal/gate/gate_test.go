@@ -103,9 +103,12 @@ func TestASkippedReleaseStopsNoMember(t *testing.T) {
 	l.requireRefused(raftfsm.KindThresholds, "node n3 runs an earlier version")
 	require.NoError(t, l.Check(t.Context(), raftfsm.KindFunctions))
 
-	// After a full stop, the record still has the old version of a member that stays down.
 	l.restart()
 	delete(l.running, n3)
+	l.round()
+	l.requireRefused(raftfsm.KindThresholds, "node n3 runs an earlier version")
+
+	l.run(raftfsm.Kinds{n1: raftfsm.LatestKind, n2: raftfsm.LatestKind, n3: raftfsm.LatestKind})
 	l.round()
 	require.NoError(t, l.Check(t.Context(), raftfsm.KindThresholds))
 	require.Zero(t, l.asked)

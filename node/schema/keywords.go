@@ -54,7 +54,7 @@ var keywords = func() map[string]keyword {
 var keywordNames = slices.Sorted(maps.Keys(keywords))
 
 // textKeywords has the keywords that check something, and whose value can be a text.
-var textKeywords = strings.Fields("$ref $dynamicRef $recursiveRef const format pattern type")
+var textKeywords = strings.Fields("$ref $dynamicRef $recursiveRef format pattern type")
 
 // typeNames has the values of the keyword type.
 var typeNames = strings.Fields("array boolean integer null number object string")
@@ -63,6 +63,7 @@ var typeNames = strings.Fields("array boolean integer null number object string"
 var hints = map[string]string{
 	"nullable": `to allow null, add "null" to the type, as in "type": ["string", "null"]`,
 	"optional": `a field is optional unless "required" lists it`,
+	"unique":   `did you mean "uniqueItems"?`,
 }
 
 // habits has the remedies for the checks of other languages for schemas.
@@ -70,7 +71,6 @@ var habits = map[string]string{
 	"min":      `did you mean "minimum", "minLength" or "minItems"?`,
 	"max":      `did you mean "maximum", "maxLength" or "maxItems"?`,
 	"regex":    `did you mean "pattern"?`,
-	"unique":   `did you mean "uniqueItems"?`,
 	"bsonType": `did you mean "type"?`,
 	"fields":   `did you mean "properties"?`,
 }

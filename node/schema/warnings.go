@@ -78,7 +78,7 @@ func (r *reviewer) review(s *jsonschema.Schema) {
 			return // Warnings about its single keywords would only distract.
 		}
 	}
-	for name, value := range written {
+	for name := range written {
 		k, known := keywords[name]
 		switch at := append(path, name); {
 		case known && !k.note:
@@ -86,7 +86,7 @@ func (r *reviewer) review(s *jsonschema.Schema) {
 				r.warn(at, "checks nothing"+reason)
 			}
 		case !known && !strings.HasPrefix(name, "x-") && !r.leadsOn[pointer(at)]:
-			r.reviewUnknown(at, name, value)
+			r.reviewUnknown(s, written, at)
 		}
 	}
 	if hasEmptyEnum(s, r.doc) {
@@ -125,7 +125,7 @@ func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool
 	})
 	// A field that is described outside "properties" can contain a schema too, but is a different mistake.
 	// A note can contain anything.
-	if inner == nil || strings.HasPrefix(inner[0], "x-") || written["type"] == "object" && len(inner) == 1 {
+	if inner == nil || isNote(inner[0]) || written["type"] == "object" && len(inner) == 1 {
 		return true
 	}
 	detail := "the document checks nothing, but contains a schema at " + pointer(inner) + "; set only that part"
@@ -134,6 +134,11 @@ func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool
 	}
 	r.reject(nil, detail)
 	return false
+}
+
+// isNote reports whether a keyword's value is only for people, even if it looks like a schema.
+func isNote(name string) bool {
+	return strings.HasPrefix(name, "x-") || name == "examples" || name == "example" || name == "default"
 }
 
 // whyIgnored returns the end of a sentence about a keyword that has no effect where it is, or "".
@@ -171,33 +176,47 @@ func allows(s *jsonschema.Schema, name string) bool {
 
 // reviewUnknown guesses what an unknown keyword was meant to be. Generators and people add notes under all kinds of
 // names, so it only rejects a field or a misspelled check.
-func (r *reviewer) reviewUnknown(at []string, name string, value any) {
+func (r *reviewer) reviewUnknown(s *jsonschema.Schema, written map[string]any, at []string) {
 	const (
 		ignored = "isn't a keyword, so it checks nothing; "
 		move    = `describe a field within "properties", and begin the name of a note with "x-"`
 	)
+	name := at[len(at)-1]
 	meant := query.Closest(name, keywordNames)
-	_, isText := value.(string)
 	switch {
 	case hints[name] != "":
 		r.warn(at, ignored+hints[name])
 	case habits[name] != "":
 		r.reject(at, ignored+habits[name])
-	case describesField(value):
+	case describesField(written[name]):
 		r.reject(at, ignored+move)
 	case meant == "":
 		r.warn(at, ignored+move)
-	// A text is a note unless the keyword takes one. For example, "note" isn't a misspelled "not".
-	case keywords[meant].note || isText && !slices.Contains(textKeywords, meant):
-		r.warn(at, ignored+fmt.Sprintf("did you mean %q?", meant))
-	default:
+	case isMisspelled(s, written, name, meant):
 		r.reject(at, ignored+fmt.Sprintf("did you mean %q?", meant))
+	default:
+		r.warn(at, ignored+fmt.Sprintf("did you mean %q?", meant))
 	}
+}
+
+// isMisspelled reports whether a name that resembles a keyword stands where that keyword would check something.
+func isMisspelled(s *jsonschema.Schema, written map[string]any, name, keyword string) bool {
+	k := keywords[keyword]
+	if k.note || written[keyword] != nil || k.of != "" && !allows(s, k.of) {
+		return false
+	}
+	// Tools mark their own names, as in "@type". And words such as "note" or "cost" are too close to short keywords.
+	if strings.ContainsAny(name[:1], "$@_") || keyword == "not" || keyword == "const" {
+		return false
+	}
+	_, isText := written[name].(string)
+	return !isText || slices.Contains(textKeywords, keyword)
 }
 
 // describesField reports whether a value looks like the schema of a field.
 func describesField(value any) bool {
 	members, _ := value.(map[string]any)
 	name, _ := members["type"].(string)
-	return slices.Contains(typeNames, name) || members["enum"] != nil || members["$ref"] != nil
+	_, hasEnum := members["enum"].([]any)
+	return slices.Contains(typeNames, name) || hasEnum || members["$ref"] != nil
 }

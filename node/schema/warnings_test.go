@@ -58,6 +58,13 @@ func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
 		{`{"type":"object","user":` + inner + `}`, `/user isn't a keyword, so it checks nothing; describe a field`},
 		{`{"customer":"acme"}`, `/customer isn't a keyword`},
 		{`{"$defs":{"unused":{"typ":"null"}}}`, `/$defs/unused/typ isn't a keyword`},
+		{`{"note":{"en":"x"}}`, `/note isn't a keyword`},
+		{`{"cost":1}`, `/cost isn't a keyword`},
+		{`{"@type":"Usage"}`, `/@type isn't a keyword`},
+		{`{"type":"object","container":true}`, `/container isn't a keyword`},
+		{`{"required":["a"],"requires":["b"]}`, `/requires isn't a keyword`},
+		{field(`{"type":"integer","unique":true}`), `/properties/a/unique isn't a keyword`},
+		{field(`{"enum":["a"],"errorMessage":{"enum":"must be a"}}`), `/properties/a/errorMessage isn't a keyword`},
 		{`{"note":"ask billing first"}`, `/note isn't a keyword`},
 		{`{"descriptio":"usage"}`, `did you mean "description"?`},
 		{`{"origin":{"type":"generated"}}`, `/origin isn't a keyword`},
@@ -88,7 +95,7 @@ func TestSchemasThatCheckLessThanTheySeemTo(t *testing.T) {
 func TestOrdinarySchemasGetNoWarning(t *testing.T) {
 	for _, document := range []string{
 		`true`, `false`, `{}`, `{"type":"object"}`, `{"title":"Anything","x-owner":{"requried":1}}`,
-		`{"x-draft":{"required":["a"]}}`,
+		`{"x-draft":{"required":["a"]}}`, `{"type":"object","examples":[{"event":"x","properties":{"plan":"pro"}}]}`,
 		`{"properties":{"requried":true,"type":{"const":{"min":1}},"payload":true},"default":{"foo":1}}`,
 		`{"type":"object","examples":[{"required":true}]}`,
 		field(`{"type":["integer","null"],"minimum":0,"format":"int64","example":3}`),

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -112,8 +113,9 @@ func (l *lineReader) run() {
 		}
 		begun = append(begun, text...)
 		l.err = err
-		if l.err == nil {
-			l.err = l.reading.Err()
+		// A read that stop has interrupted must not look like a stalled sender, whose file discard doesn't wait for.
+		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			l.err = cmp.Or(l.reading.Err(), err)
 		}
 	}
 	l.betweenLines = len(begun) == 0
@@ -181,10 +183,10 @@ func (l *lineReader) setDeadline(t time.Time, last bool) {
 	if l.reading.Err() != nil {
 		return
 	}
-	_ = l.rc.SetReadDeadline(t) // the response writers of handler tests have none
 	if last {
-		l.end()
+		l.end() // first, so that a read that the deadline interrupts finds out why
 	}
+	_ = l.rc.SetReadDeadline(t) // the response writers of handler tests have none
 }
 
 // stop ends the stream. The lines received so far still get their results.

@@ -55,6 +55,8 @@ var (
 	fast = pace{}
 	// A slow network pauses anywhere, and so nearly always within a line. fewLines take 8 s.
 	slowNetwork = pace{bytes: 12_501, pause: 200 * time.Millisecond}
+	// On a common network, a node still spends most of its time waiting for more. longLines take 5 s.
+	commonNetwork = pace{bytes: 100_001, pause: 20 * time.Millisecond}
 	// An export pauses between the pages of its query.
 	pages      = pace{bytes: 10_000 * 350, pause: 1500 * time.Millisecond}
 	shortPages = pace{bytes: 500 * 250, pause: 3 * time.Second}
@@ -120,6 +122,7 @@ var table = []sender{
 	// The node stops before it has read the body. A rate keeps a fast upload open for that long.
 	{name: "stopped file", via: direct, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},
 	{name: "stopped file, reads last", via: direct, body: longLines, pace: fast, length: true, readsLast: true, rate: 500, stopAfter: 1},
+	{name: "stopped in a pause, reads last", via: direct, body: longLines, pace: commonNetwork, length: true, readsLast: true, stopAfter: 1},
 	{name: "stopped slow file", via: direct, body: fewLines, pace: slowNetwork, length: true, stopAfter: 1},
 	{name: "stopped after the first receipts", via: direct, body: fewLines, pace: shortPages, length: true, stopAfter: 501},
 	{name: "stopped file", via: nginx, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},

@@ -28,7 +28,11 @@ func TestPageAddsUpTheTroublesOfAllNodes(t *testing.T) {
 	for i, n := range nodes {
 		e := oncelog.Event{Topic: "usage", EventID: "r1", Source: "gateway", Timestamp: time.Now(), Payload: fmt.Appendf(nil, `{"n":%d}`, i)}
 		_, err := n.Client().Publish(t.Context(), e)
-		require.NoError(t, err)
+		if i == 0 {
+			require.NoError(t, err)
+		} else {
+			require.ErrorIs(t, err, oncelog.ErrConflict)
+		}
 	}
 	page := browsertest.Open(t, nodes[0].URL())
 	page.Await(browsertest.Text("#node-warnings"), `2 conflicts in usage: .* that of event 1\.`)

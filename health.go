@@ -33,7 +33,7 @@ type Slowness struct {
 	OthersMillis float64 `json:"others_ms"`
 }
 
-// SlowCause is what makes a node slow. Later versions may add causes.
+// SlowCause is the reason why a node is slow. Later versions may add causes.
 type SlowCause string
 
 // A node is slow for one of these causes.

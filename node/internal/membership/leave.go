@@ -108,7 +108,7 @@ type Paused struct {
 	PendingBytes int64 `json:"pending_bytes"`
 }
 
-// pause makes a node store the events that it has accepted, and accept no others.
+// pause asks a node to store the events that it has accepted, and to accept no others.
 func (c *Cluster) pause(ctx context.Context, target raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, PauseTimeout+time.Second)
 	defer cancel()

@@ -32,7 +32,7 @@ func TestClientAndServer(t *testing.T) {
 	changed := e
 	changed.Payload = []byte("{}")
 	receipts, err := c.PublishBatch(ctx, []oncelog.Event{changed, other})
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrConflict)
 	require.Equal(t, []oncelog.Receipt{
 		{Key: e.Key(), Status: oncelog.Duplicate, ID: 1, Conflict: true}, {Key: other.Key(), Status: oncelog.Stored, ID: 2},
 	}, receipts)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 // fakeLog is a correct log whose behavior a test can change.
@@ -36,10 +37,10 @@ func newFakeLog() *fakeLog { return &fakeLog{ids: make(map[oncelog.Key]uint64)} 
 
 func (f *fakeLog) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, error) {
 	receipts, err := f.PublishBatch(ctx, []oncelog.Event{e})
-	if err != nil {
+	if receipts == nil {
 		return oncelog.Receipt{}, err
 	}
-	return receipts[0], nil
+	return receipts[0], receipts[0].Err()
 }
 
 func (f *fakeLog) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
@@ -53,6 +54,9 @@ func (f *fakeLog) PublishBatch(ctx context.Context, events []oncelog.Event) ([]o
 	receipts := f.apply(events)
 	if failure != nil {
 		return nil, failure
+	}
+	if i := slices.IndexFunc(receipts, func(r oncelog.Receipt) bool { return r.Err() != nil }); i >= 0 {
+		return receipts, &client.BatchError{Receipts: receipts, Index: i}
 	}
 	return receipts, nil
 }

@@ -166,7 +166,7 @@ func (l *Load) retry(ctx context.Context, events []oncelog.Event) ([]oncelog.Rec
 // send sends one request and checks that the receipts match the events.
 func (l *Load) send(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	receipts, err := l.publish(ctx, events)
-	if err != nil {
+	if err != nil && receipts == nil { // The tally counts conflicts.
 		return nil, err
 	}
 	if len(receipts) != len(events) {
@@ -185,8 +185,8 @@ func (l *Load) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.R
 		return l.publisher.PublishBatch(ctx, events)
 	}
 	receipt, err := l.publisher.Publish(ctx, events[0])
-	if receipt.Conflict {
-		err = nil // The tally counts conflicts, as it does in batches.
+	if err != nil && receipt.Err() == nil {
+		return nil, err
 	}
 	return []oncelog.Receipt{receipt}, err
 }

@@ -175,7 +175,7 @@ func TestABalanceOutlivesItsEventsAndItsCluster(t *testing.T) {
 	receipt, err := log.Publish(ctx, large)
 	require.ErrorContains(t, err, "wallet has a balance of 45")
 	receipts, err := log.PublishBatch(ctx, []oncelog.Event{large})
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	require.Equal(t, []string{"wallet=45", "wallet=45"}, []string{receipt.Balances.String(), receipts[0].Balances.String()})
 	before, err := log.MeterTotals(ctx, "wallet", q, oncelog.Linearizable)
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func TestARefusalNextToEnoughRoomSaysThatItIsOld(t *testing.T) {
 		require.NoError(t, err)
 		defer log.Close()
 		receipts, err := log.PublishBatch(t.Context(), []oncelog.Event{usageEvent("r1", "acme", 5, "0")})
-		require.NoError(t, err)
+		require.ErrorIs(t, err, oncelog.ErrOverLimit)
 		require.ErrorContains(t, receipts[0].Err(), "this event was refused earlier")
 		_, err = log.Publish(t.Context(), usageEvent("r1", "acme", 5, "0"))
 		require.ErrorContains(t, err, "this event was refused earlier")

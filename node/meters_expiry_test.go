@@ -144,7 +144,7 @@ func TestAnEventWhoseWindowExpiresOnItsWayIsRefusedWithItsOwnReason(t *testing.T
 	require.ErrorContains(t, err, "window expired while the event was on its way")
 	require.Equal(t, oncelog.Receipt{Key: events[0].Key(), Status: oncelog.Refused, Meter: "rate", WindowExpired: true}, r)
 	receipts, err := log.PublishBatch(ctx, events)
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	require.Equal(t, []oncelog.Receipt{r}, receipts)
 }
 

@@ -97,7 +97,7 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	old, log := startMetered(t, testNode(t, "alone"))
 	events := []oncelog.Event{usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100")}
 	_, err := log.PublishBatch(ctx, events)
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	hold := usageHold("5", "bolt", 70, "100")
 	_, err = log.Hold(ctx, hold)
 	require.NoError(t, err)

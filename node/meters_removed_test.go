@@ -45,7 +45,7 @@ func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {
 	defer c.Close()
 	_, alone := c.Publish(ctx, e)
 	receipts, err := c.PublishBatch(ctx, []oncelog.Event{e, usageEvent("next", "acme", 1, "0")})
-	require.NoError(t, err)
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	for _, err := range []error{alone, receipts[0].Err()} {
 		require.ErrorIs(t, err, oncelog.ErrOverLimit)
 		require.ErrorContains(t, err, reason)

@@ -54,6 +54,8 @@
 // Test errors with [errors.Is]:
 //
 //   - [oncelog.ErrOutcomeUnknown]: the event may be stored. Publish the same event again to find out.
+//   - [oncelog.ErrConflict] and [oncelog.ErrOverLimit]: the log has another payload for the event's key, or a
+//     limit has refused the event. In a batch, the other events may be stored: see [BatchError].
 //   - [oncelog.ErrUnauthorized] and [oncelog.ErrForbidden]: the token is missing or invalid, or
 //     doesn't allow the request.
 //   - [oncelog.ErrUnavailable]: no node could serve a read in time.

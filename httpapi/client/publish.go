@@ -75,15 +75,44 @@ func awaitsMeter(err error) bool {
 
 // PublishBatch stores 1 to [oncelog.MaxBatchEvents] events, whose JSON is at most
 // [oncelog.MaxBodyBytes] long. It returns a receipt for each event, in the same order. If an event
-// is invalid, none is stored. After an [oncelog.ErrOutcomeUnknown], some may be stored. An event that
-// exceeds a limit doesn't stop the batch: its receipt has the status [oncelog.Refused].
+// is invalid, none is stored. After an [oncelog.ErrOutcomeUnknown], some may be stored.
+//
+// An event that conflicts or exceeds a limit doesn't stop the batch. PublishBatch then returns a
+// [*BatchError] along with all receipts. With any other error, the receipts are nil.
 func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	body, err := encodeBatch(events)
 	if err != nil {
 		return nil, err
 	}
-	return c.publishBatch(ctx, c.do, body, len(events), func(i int) oncelog.Key { return events[i].Key() })
+	receipts, err := c.publishBatch(ctx, c.do, body, len(events), func(i int) oncelog.Key { return events[i].Key() })
+	if err != nil {
+		return nil, err
+	}
+	for i := range receipts {
+		if receipts[i].Err() != nil {
+			return receipts, &BatchError{Receipts: receipts, Index: i}
+		}
+	}
+	return receipts, nil
 }
+
+// BatchError means that each event of a batch has its outcome, but at least one isn't stored. It matches
+// the error that [Client.Publish] would return for the first such event: an [oncelog.ErrConflict] or an
+// [oncelog.ErrOverLimit]. Sending the batch again doesn't change any outcome.
+type BatchError struct {
+	// Receipts has a receipt for each event, in the batch's order. [oncelog.Receipt.Err] is nil for the stored ones.
+	Receipts []oncelog.Receipt
+	// Index is the index of the first event that isn't stored.
+	Index int
+}
+
+// Error describes the first event that isn't stored.
+func (e *BatchError) Error() string {
+	return fmt.Sprintf("the batch's event at index %d isn't stored: %v", e.Index, e.Unwrap())
+}
+
+// Unwrap returns the error of the first event that isn't stored.
+func (e *BatchError) Unwrap() error { return e.Receipts[e.Index].Err() }
 
 // exchangeFunc sends a request and calls read with the response. It is [Client.do] with retries,
 // and [Client.attempt] without.

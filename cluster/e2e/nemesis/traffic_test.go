@@ -303,11 +303,15 @@ func (a *asker) acknowledge(o *history.Operation, r oncelog.Receipt) {
 
 // send sends a single event on its own, or several events as a batch.
 func send(ctx context.Context, n *cluster.Node, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	if len(events) > 1 {
-		return n.Client().PublishBatch(ctx, events)
+	if len(events) == 1 {
+		r, err := publishOne(ctx, n, events[0])
+		return []oncelog.Receipt{r}, err
 	}
-	r, err := publishOne(ctx, n, events[0])
-	return []oncelog.Receipt{r}, err
+	receipts, err := n.Client().PublishBatch(ctx, events)
+	if receipts == nil {
+		return nil, err
+	}
+	return receipts, nil // The history records each conflict with its receipt.
 }
 
 // publishOne takes a conflict for a response like any other, because the history records it with its receipt.

@@ -138,7 +138,7 @@ func (c *copying) flush(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 		defer cancel()
 		receipts, err := c.publish(ctx, c.batch)
-		if err != nil {
+		if receipts == nil {
 			return fmt.Errorf("rows up to id %d: %w", c.last, err)
 		}
 		for i := range receipts {

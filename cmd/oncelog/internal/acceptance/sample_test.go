@@ -2,9 +2,13 @@ package acceptance
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 )
 
 // A second sample overlaps the first, and must store only the events that the first didn't have.
@@ -25,4 +29,17 @@ func TestSampleStoresEachEventOnce(t *testing.T) {
 	require.Regexp(t, `"granted":"250".*"skipped":\[\]`, good(t, "", "meter", "show", "sample-wallet", target, "--where=customer=acme", "-o", "json"))
 	require.NotRegexp(t, "skipped_usage|rejections", good(t, "", "status", target, "-o", "json"), "these raise alerts")
 	require.Contains(t, do(t, "", "sample", target, "--days=0").err, "--days 0: must be 1 to 3650")
+}
+
+func TestSampleCountsAConflictAndContinues(t *testing.T) {
+	t.Parallel()
+	node := startCommand(t, serveArgs(t.TempDir())...)
+	target := "--targets=" + node.err.Find(t, `n1 serves (http://[0-9.:]+);`)
+	now := time.Now().UTC()
+	taken := slices.Collect(sample.Batches(now.AddDate(0, 0, -1), now, 1000))[0][0]
+	good(t, "", "publish", target, "--topic", taken.Topic, "--event-id", taken.EventID, `{}`)
+	var counts struct{ Stored, Conflicts int }
+	require.NoError(t, json.Unmarshal([]byte(good(t, "", "sample", target, "--days=2", "-o", "json")), &counts))
+	require.Positive(t, counts.Conflicts)
+	require.Greater(t, counts.Stored, 1000)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 func TestResumingAfterTheLastEventsKeyHasExpired(t *testing.T) {
@@ -31,24 +32,32 @@ func TestResumingAfterTheLastEventsKeyHasExpired(t *testing.T) {
 }
 
 // rememberingLog is a log whose first event has the key of each event that is published.
-type rememberingLog struct{ *fakeLog }
+type rememberingLog struct {
+	*fakeLog
+	conflicts bool
+}
 
-func (rememberingLog) PublishBatch(_ context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, _ error) {
+func (l rememberingLog) PublishBatch(_ context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, _ error) {
 	for _, e := range events {
-		receipts = append(receipts, oncelog.Receipt{Key: e.Key(), ID: 1, Status: oncelog.Duplicate})
+		receipts = append(receipts, oncelog.Receipt{Key: e.Key(), ID: 1, Status: oncelog.Duplicate, Conflict: l.conflicts})
+	}
+	if l.conflicts {
+		return receipts, &client.BatchError{Receipts: receipts}
 	}
 	return receipts, nil
 }
 
 func TestAReplayExplainsAKeyThatWasUsedAgain(t *testing.T) {
 	t.Parallel()
-	log, _, b := allExported(t, "aa")
-	log.restore(1)
-	r := Replay{
-		Log: rememberingLog{log}, From: b, Dir: t.TempDir(),
-		OnProgress: func(string, int, int) {}, OnWarning: func(string) {},
+	for _, conflicts := range []bool{false, true} {
+		log, _, b := allExported(t, "aa")
+		log.restore(1)
+		r := Replay{
+			Log: rememberingLog{log, conflicts}, From: b, Dir: t.TempDir(),
+			OnProgress: func(string, int, int) {}, OnWarning: func(string) {},
+		}
+		_, err := r.Run(t.Context())
+		require.ErrorContains(t, err, "position 1 has its key")
+		require.ErrorContains(t, err, "--skip 2")
 	}
-	_, err := r.Run(t.Context())
-	require.ErrorContains(t, err, "position 1 has its key")
-	require.ErrorContains(t, err, "--skip 2")
 }

@@ -335,7 +335,7 @@ func (r *Replay) flush(ctx context.Context) error {
 		return nil
 	}
 	receipts, err := r.Log.PublishBatch(ctx, r.batch)
-	if err != nil {
+	if receipts == nil {
 		return r.explainRejection(err)
 	}
 	for _, receipt := range receipts {

@@ -82,7 +82,7 @@ func (r *Relay) publish(ctx context.Context, b *batch) error {
 		return nil
 	}
 	receipts, err := r.publisher.PublishBatch(ctx, b.events)
-	if err != nil {
+	if receipts == nil {
 		return r.handleRejection(b, err)
 	}
 	for i, receipt := range receipts {

@@ -322,20 +322,21 @@ func (p *publication) send(ctx context.Context, events []oncelog.Event) ([]oncel
 		receipts, err := p.log.PublishBatch(attempt, events)
 		expired := attempt.Err() != nil
 		end()
-		if err == nil {
+		if receipts != nil { // The tally reports conflicts and refusals.
 			wasPending := notice.Stop()
 			if !wasPending {
 				p.say("the nodes respond again")
 			}
+			return receipts, nil
 		}
 		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 			unknown = err
-		} else if err != nil && unknown != nil {
+		} else if unknown != nil {
 			err = fmt.Errorf("%w; the last attempt failed: %w", unknown, err)
 		}
 		// If an error comes before the time limit, waiting doesn't help.
-		if err == nil || !expired || p.hasTimeout || sending.Err() != nil {
-			return receipts, err
+		if !expired || p.hasTimeout || sending.Err() != nil {
+			return nil, err
 		}
 		p.say("still waiting: %v", err)
 	}

@@ -69,7 +69,7 @@ func publishSample(ctx context.Context, c *console.Console, log *client.Client, 
 	since := now.AddDate(0, 0, -days)
 	publish := func(batch []oncelog.Event) error {
 		receipts, err := log.PublishBatch(ctx, batch)
-		if err != nil {
+		if receipts == nil {
 			return err
 		}
 		for i := range receipts {

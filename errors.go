@@ -84,8 +84,8 @@ type ValidationError struct {
 	Fields []FieldError
 	// What names the invalid object, such as "token". It's empty for events.
 	What string
-	// Check is [FailedSchema], [FailedLimits] or [FailedGrant] if well-formed events have failed that check. Otherwise, it's
-	// "". It's also "" in a client, because responses don't contain it.
+	// Check is [FailedSchema], [FailedLimits], [FailedGrant] or [FailedUsage] if well-formed events have failed that check.
+	// Otherwise, it's "". It's also "" in a client, because responses don't contain it.
 	Check string
 }
 
@@ -94,6 +94,7 @@ const (
 	FailedSchema = "schema"
 	FailedLimits = "limits"
 	FailedGrant  = "grant"
+	FailedUsage  = "usage"
 )
 
 // Error describes the first three errors.

@@ -21,7 +21,8 @@ const DefaultRefundTopic = "refund"
 type Refund struct {
 	// Key identifies the original.
 	Key
-	// To is the refund's topic, which must differ from the original's.
+	// To is the refund's topic, which must differ from the original's. If it's empty, the refund fails with [ErrInvalid]
+	// instead of leaving the charge in a balance that lacks [DefaultRefundTopic].
 	To string
 	// DryRun stores nothing. The status is then [Refundable] instead of [Stored].
 	DryRun bool

@@ -30,6 +30,12 @@ func grantOf(ctx context.Context) *access.Grant {
 	return g
 }
 
+// MayUse reports whether the sender of a request may use a topic. ctx is the context that a [Log] has received.
+func MayUse(ctx context.Context, topic string) bool {
+	g := grantOf(ctx)
+	return g == nil || g.MayUse(topic)
+}
+
 // grantedLog is a [Log] that only shows and accepts what the grant in the context allows. All
 // handlers use it, so none can forget to check.
 type grantedLog struct{ Log }

@@ -191,6 +191,9 @@ func (s *Server) store(r *http.Request, timeout time.Duration, events []oncelog.
 	if prefers(r.Header, "urgent") {
 		ctx = context.WithValue(ctx, urgentKey{}, true)
 	}
+	if prefers(r.Header, wire.Lenient) {
+		ctx = asLenient(ctx)
+	}
 	return s.publishEvents(ctx, events)
 }
 

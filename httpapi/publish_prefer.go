@@ -10,7 +10,18 @@ import (
 // shouldn't wait behind bulk loads.
 func IsUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }
 
-type urgentKey struct{}
+// IsLenient reports whether the context of [Publisher.Publish] belongs to a log shipper, or to a request with
+// "Prefer: handling=lenient". Its sender can't correct an event, so usage that a meter can't count should be stored.
+func IsLenient(ctx context.Context) bool { return ctx.Value(lenientKey{}) != nil }
+
+type (
+	urgentKey  struct{}
+	lenientKey struct{}
+)
+
+func asLenient(ctx context.Context) context.Context {
+	return context.WithValue(ctx, lenientKey{}, true)
+}
 
 // prefers reports whether the Prefer header (RFC 7240) contains a preference, such as "return=minimal".
 func prefers(h http.Header, preference string) bool {

@@ -27,15 +27,17 @@ func (s *Server) refund(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	refund.To = cmp.Or(refund.To, oncelog.DefaultRefundTopic)
 	// This comes before any lookup, so that the response doesn't show whether the event exists.
-	if g := grantOf(r.Context()); g != nil && (!g.May(access.Read) || !g.MayUse(refund.Topic) || !g.MayUse(refund.To)) {
+	if g := grantOf(r.Context()); g != nil && (!g.May(access.Read) || !g.MayUse(refund.Topic) || !g.MayUse(topicOf(refund))) {
 		return forbiddenRefund(r, refund)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.RefundReceipt, error) {
 		return s.makeRefund(ctx, r, refund)
 	}, wire.AppendRefundReceipt)
 }
+
+// topicOf returns the topic that gets a refund.
+func topicOf(refund oncelog.Refund) string { return cmp.Or(refund.To, oncelog.DefaultRefundTopic) }
 
 func (s *Server) makeRefund(ctx context.Context, r *http.Request, refund oncelog.Refund) (receipt oncelog.RefundReceipt, err error) {
 	mayReadMeter := func(m *oncelog.Meter) error {
@@ -47,7 +49,7 @@ func (s *Server) makeRefund(ctx context.Context, r *http.Request, refund oncelog
 	if refund.DryRun {
 		return s.log.RefundAs(ctx, refund, mayReadMeter)
 	}
-	events := []oncelog.Event{{Topic: refund.To}}
+	events := []oncelog.Event{{Topic: topicOf(refund)}}
 	notePublished := lostreply.Prepare(ctx, events)
 	err = withinGrant(ctx, s.log, events, func() error {
 		receipt, err = s.log.RefundAs(ctx, refund, mayReadMeter)
@@ -67,5 +69,5 @@ func (s *Server) makeRefund(ctx context.Context, r *http.Request, refund oncelog
 // forbiddenRefund returns the same error for each missing right, because a meter's name may be a secret too.
 func forbiddenRefund(r *http.Request, refund oncelog.Refund) error {
 	return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not make this refund: it must be allowed to publish "+
-		"to %q, and to read %q and the topics and grants of each affected meter", tokenName(r), refund.To, refund.Topic)
+		"to %q, and to read %q and the topics and grants of each affected meter", tokenName(r), topicOf(refund), refund.Topic)
 }

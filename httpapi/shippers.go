@@ -166,7 +166,7 @@ func (s *Server) ship(w http.ResponseWriter, r *http.Request, source string,
 	}
 	ctx, cancel := startWork(r, total)
 	defer cancel()
-	if err := sh.Publish(ctx, s.partPublisher(timeout)); err != nil {
+	if err := sh.Publish(asLenient(ctx), s.partPublisher(timeout)); err != nil {
 		return err
 	}
 	s.recordResults(r, sh.Results)

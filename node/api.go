@@ -132,7 +132,7 @@ func (s service) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]
 
 // Enqueue implements [httpapi.Publisher].
 func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
-	if err := s.checkPayloads(ctx, events); err != nil {
+	if err := s.checkEvents(ctx, events); err != nil {
 		return err
 	}
 	if err := s.keys.Check(ctx, events); err != nil {

@@ -22,11 +22,11 @@ func (n *Node) agreedTime() time.Time { return n.clock.Estimate().Time() }
 // checkGrants returns an error if a balance couldn't count new grants. That can depend on which allowances have expired.
 func (n *Node) checkGrants(ctx context.Context, events []oncelog.Event) error {
 	now := n.clock.Estimate()
-	err := n.meters.CheckGrants(ctx, events, now.Time())
+	err := n.meters.CheckGrants(ctx, events, senderOf(ctx), now.Time())
 	if !errors.Is(err, oncelog.ErrInvalid) || now.IsSure() {
 		return err
 	}
-	if err := n.meters.CheckGrants(ctx, events, now.Latest); err != nil {
+	if err := n.meters.CheckGrants(ctx, events, senderOf(ctx), now.Latest); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: a grant only fits if an allowance has expired, and the nodes don't agree on the time",

@@ -215,7 +215,7 @@ func TestRegroupingABalance(t *testing.T) {
 	}
 	c.want("POST /publish", usageJSON("1", `{"customer":"acme","team":"red","usd":3}`, ""), 200)
 	c.want("POST /publish", usageJSON("2", `{"customer":"acme","team":"blue","usd":2}`, ""), 200)
-	c.want("POST /publish", usageJSON("3", `{"customer":"bolt","usd":1}`, ""), 200)
+	c.want("POST /publish\nPrefer: handling=lenient", usageJSON("3", `{"customer":"bolt","usd":1}`, ""), 200)
 	for id, group := range []string{`"customer":"acme","team":"new"`, `"customer":"cog","team":"new"`} {
 		estimate := oncelog.Event{Topic: "usage", EventID: fmt.Sprint("h", id), Source: "api", Timestamp: time.Now(), Payload: []byte(`{"usd":4,` + group + `}`)}
 		_, err := c.n.local().Hold(t.Context(), oncelog.NewHold(estimate, oncelog.Limits{"wallet": "9"}))

@@ -68,7 +68,7 @@ func TestAnotherDefinitionSaysWhatANewMeterWouldLack(t *testing.T) {
 	c := nodeWithMeters(t, tokensMeter)
 	c.want("PUT /meters/wallet", walletJSON, 201)
 	for i := range 4 {
-		c.want("POST /publish", usageJSON(fmt.Sprint(i), `{}`, ""), 200)
+		c.want("POST /publish\nPrefer: handling=lenient", usageJSON(fmt.Sprint(i), `{}`, ""), 200)
 	}
 	require.NotContains(t, c.want("PUT /meters/tokens", `{"topics":["usage"]}`, 409), "retention")
 	removeEvents(t, c.n, oncelog.RetentionRule{Topic: "usage", MaxEvents: 1})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -32,6 +33,24 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("go.etcd.io/bbolt.(*DB).freepages.func2"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).pushPullTrigger"))
+}
+
+// PublishBatch validates and publishes events, as the API does.
+func (s service) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	checked, err := wire.CheckedBatch(events)
+	if err != nil {
+		return nil, err
+	}
+	return s.publish(ctx, checked)
+}
+
+// publishWebhook stores an event even if a balance can't count it.
+func (n *Node) publishWebhook(ctx context.Context, e oncelog.Event) (oncelog.Receipt, error) {
+	receipts, err := n.service().PublishWebhook(ctx, []oncelog.Event{e})
+	if err != nil {
+		return oncelog.Receipt{}, err
+	}
+	return receipts[0], nil
 }
 
 func bytesOf(c byte, n int) []byte { return bytes.Repeat([]byte{c}, n) }

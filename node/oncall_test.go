@@ -292,7 +292,7 @@ func TestSkippedUsageIsListedUntilItsMeterIsRemoved(t *testing.T) {
 	publish := func(topic, payload string) uint64 {
 		e := eventWith(fmt.Sprintf("%.200s", "alice"+payload), payload)
 		e.Topic = topic
-		receipt, err := w.Publish(ctx, e)
+		receipt, err := w.publishWebhook(ctx, e)
 		require.NoError(t, err)
 		return receipt.ID
 	}

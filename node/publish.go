@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/internal/ingest"
+	"github.com/oncelog/oncelog/node/internal/metering"
 )
 
 // Publish stores one event, and returns its receipt once a quorum has the event on disk. It returns an error along
@@ -36,26 +37,34 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	return receipts[0], receipts[0].Err()
 }
 
-// PublishBatch stores events that haven't passed the API's validation, such as a refund.
-func (s service) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	checked, err := wire.CheckedBatch(events)
-	if err != nil {
-		return nil, err
-	}
-	return s.publish(ctx, checked)
-}
-
-// publish is PublishBatch for events whose fields are valid.
+// publish checks and stores events whose fields are valid.
 func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
 		return nil, err
 	}
 	ctx, cancel := n.withTimeout(ctx) // one timeout covers both steps
 	defer cancel()
-	if err := n.checkPayloads(ctx, events); err != nil {
+	if err := n.checkEvents(ctx, events); err != nil {
 		return nil, err
 	}
 	return n.storeEvents(ctx, events, false)
+}
+
+// checkEvents is like checkPayloads, and also rejects new usage that its meters would get wrong. That doesn't apply to the
+// node's own refunds, nor to a hold, whose settlement can still add the amount.
+func (n *Node) checkEvents(ctx context.Context, events []oncelog.Event) error {
+	if err := n.checkPayloads(ctx, events); err != nil {
+		return err
+	}
+	return n.meters.CheckUsage(ctx, events, senderOf(ctx))
+}
+
+// senderOf describes who publishes with a context. A call in the node's own process may use all topics.
+func senderOf(ctx context.Context) metering.Sender {
+	return metering.Sender{
+		CantCorrect: httpapi.IsLenient(ctx),
+		MayUse:      func(topic string) bool { return httpapi.MayUse(ctx, topic) },
+	}
 }
 
 // checkPayloads returns an error if new events don't match their schemas, or are grants that their balance
@@ -69,7 +78,7 @@ func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error 
 	return n.checkGrants(ctx, events)
 }
 
-// storeEvents is publish without checkPayloads. Once the events are queued, it clears the
+// storeEvents is publish without checkEvents. Once the events are queued, it clears the
 // slice, even if they're rejected later. The queue holds them in their stored form, so memory would
 // otherwise contain them twice. With expectsConflicts, only the receipts mention conflicts.
 func (n *Node) storeEvents(

@@ -17,8 +17,8 @@ func (s service) RefundAs(
 ) (none oncelog.RefundReceipt, _ error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	r.To = cmp.Or(r.To, oncelog.DefaultRefundTopic)
-	refunding := &metering.Refunding{Refund: r, Store: s.group.Store, MayRead: mayRead}
+	refunding := &metering.Refunding{Refund: r, NamesTopic: r.To != "", Store: s.group.Store, MayRead: mayRead}
+	refunding.To = cmp.Or(r.To, oncelog.DefaultRefundTopic)
 	switch original, err := s.EventByKey(ctx, r.Key); { // This also catches up.
 	case err == nil:
 		refunding.Original = &original
@@ -37,7 +37,7 @@ func (s service) RefundAs(
 		return receipt, nil
 	}
 	if r.DryRun {
-		err = s.checkRefund(ctx, refund)
+		_, err = s.checkRefund(ctx, refund)
 	} else {
 		receipt, err = s.publishRefund(ctx, refunding, refund)
 	}
@@ -47,18 +47,22 @@ func (s service) RefundAs(
 	return receipt, nil
 }
 
-// checkRefund makes the checks of publishing, and stores nothing.
-func (n *Node) checkRefund(ctx context.Context, refund oncelog.Event) error {
+// checkRefund makes the checks of publishing, and returns a batch with the refund.
+func (n *Node) checkRefund(ctx context.Context, refund oncelog.Event) ([]oncelog.Event, error) {
 	events, err := wire.CheckedBatch([]oncelog.Event{refund})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return cmp.Or(n.checkPayloads(ctx, events), n.topics.Check(events), n.keys.Check(ctx, events))
+	return events, cmp.Or(n.checkPayloads(ctx, events), n.topics.Check(events), n.keys.Check(ctx, events))
 }
 
 // publishRefund publishes a refund without limits, because a refusal would use up its key.
 func (n *Node) publishRefund(ctx context.Context, r *metering.Refunding, refund oncelog.Event) (receipt oncelog.RefundReceipt, _ error) {
-	receipts, err := n.service().PublishBatch(ctx, []oncelog.Event{refund})
+	events, err := n.checkRefund(ctx, refund)
+	if err != nil {
+		return receipt, err
+	}
+	receipts, err := n.storeEvents(ctx, events, false)
 	if err != nil {
 		return receipt, err
 	}

@@ -70,6 +70,15 @@ func (s *refundStory) upTo(most int, texts ...string) []string {
 // tell goes through all steps, but leaves out some events.
 func (s *refundStory) tell(without []oncelog.Key) {
 	const steps = 30
+	// A node would take a field that the first few events lack for a misspelling of another one.
+	const allFields = `{"customer":"zed","status":200,"usd":1,"tokens":1,"cost":1,"ms":1,"free":true,"tags":["a"],` +
+		`"data":{"plan":"pro","usd":1,"cost":1}}`
+	for _, topic := range []string{"usage", "batch"} {
+		_, err := s.n.Publish(s.t.Context(), oncelog.Event{
+			Topic: s.topic(topic), EventID: "all", Source: "api", Timestamp: endOfMarch, Payload: []byte(allFields),
+		})
+		require.NoError(s.t, err)
+	}
 	s.createMeter()
 	for i := range steps {
 		m := s.meters[s.random.IntN(len(s.meters))]
@@ -87,7 +96,7 @@ func (s *refundStory) tell(without []oncelog.Key) {
 			s.forgetful = m.Name
 		default:
 			if e := s.newEvent(); !slices.Contains(without, e.Key()) {
-				_, err := s.n.Publish(s.t.Context(), e)
+				_, err := s.n.publishWebhook(s.t.Context(), e)
 				require.NoError(s.t, err)
 			}
 		}

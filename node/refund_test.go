@@ -45,7 +45,7 @@ func (c till) define(name, members string) {
 
 func (c till) store(topic, id, payload string) {
 	c.t.Helper()
-	_, err := c.n.Publish(c.t.Context(), oncelog.Event{
+	_, err := c.n.publishWebhook(c.t.Context(), oncelog.Event{
 		Topic: topic, EventID: id, Source: "api", Timestamp: time.Date(2040, 1, 15, 0, 0, 0, 7, time.UTC), Payload: []byte(payload),
 	})
 	require.NoError(c.t, err)
@@ -102,6 +102,7 @@ func TestARefundHasOnlyWhatTheMetersNeed(t *testing.T) {
 			{`"sum":"usd"`, `{"usd":5,"status":500}`, `"where":["status!=500"]`, `{"usd":-5}`},
 		} {
 			name := fmt.Sprint("case", i)
+			c.store("usage", name+"/sample", want.original) // Otherwise, the fields of other cases would look misspelled.
 			c.define(name, `"topics":["usage","`+name+`"],`+want.meter)
 			c.store("usage", name, want.original)
 			c.want("PATCH /meters/"+name, "{"+want.change+"}", 200)
@@ -200,7 +201,7 @@ func TestADoubtfulDuplicateHasAWarning(t *testing.T) {
 		require.NotContains(c.t, c.refund("overtaken", 200, `"duplicate"`), "warnings")
 
 		cancelAtAnotherTime := func(id, payload string) {
-			_, err := c.n.Publish(c.t.Context(), oncelog.Event{
+			_, err := c.n.publishWebhook(c.t.Context(), oncelog.Event{
 				Topic: "usage", EventID: id + "/cancel", Source: "api", Timestamp: endOfMarch, Payload: []byte(payload),
 			})
 			require.NoError(c.t, err)
@@ -328,7 +329,7 @@ func TestRefundsOutliveTheirEventsAndKeys(t *testing.T) {
 			era[i] = usageEvent(strconv.Itoa(i), "acme", 0, "")
 			era[i].Topic = "refund"
 		}
-		_, err := c.n.service().PublishBatch(c.t.Context(), era)
+		_, err := c.n.service().PublishWebhook(c.t.Context(), era)
 		require.NoError(c.t, err)
 		const day = 24 * time.Hour
 		require.NoError(c.t, c.n.service().SetRetention(c.t.Context(), oncelog.RetentionRule{Topic: "refund", MaxAge: day, KeepKeys: 2 * day}))

@@ -14,6 +14,9 @@ import (
 // this parameter, its brackets are part of a name, as they were in the oldest permalinks.
 const ListsParameter = "lists"
 
+// Lenient is the preference of a publisher that can't correct its events, for the header Prefer.
+const Lenient = "handling=lenient"
+
 // listCondition matches at least the conditions that look into lists. Parsing them would make every
 // client include the time zones that package query needs.
 var listCondition = regexp.MustCompile(`^ *!? *([^"/=<>~ ][^=<>~]*)?\[\d*\]`)

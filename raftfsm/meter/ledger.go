@@ -75,6 +75,12 @@ func (l *Ledger) Held(row []byte) eval.Amount { return l.held.get(row) }
 // Deadline returns when a hold expires, or 0 if it isn't open.
 func (l *Ledger) Deadline(key HoldKey) uint64 { return l.open[key].deadline }
 
+// Names reports whether a hold is open, and has a share in a meter.
+func (l *Ledger) Names(key HoldKey, meter uint32) bool {
+	h, isOpen := l.find(key)
+	return isOpen && slices.ContainsFunc(h.Shares, func(s Share) bool { return s.Meter() == meter })
+}
+
 // NextDeadline returns when the next hold expires, or 0 if none is open.
 func (l *Ledger) NextDeadline() uint64 {
 	if len(l.open) == 0 {

@@ -72,8 +72,7 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 	// Hash first, because the lock below delays the state machine.
 	first := make(map[meter.HoldKey]int, len(events))
 	for i, e := range slices.Backward(events) {
-		topic := sha256.Sum256([]byte(e.Topic))
-		first[newHoldKey([8]byte(topic[:]), dedup.NewKey(noTopic, []byte(e.EventID)))] = i
+		first[holdKeyOf(e.Key())] = i
 	}
 	settles := make([]bool, len(events))
 	err := s.readHolds(func(ledger *meter.Ledger) {
@@ -85,6 +84,18 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 		return nil, err
 	}
 	return settles, nil
+}
+
+// IsHeldIn reports whether a key has an open hold with a limit on the meter with a number.
+func (s *Store) IsHeldIn(key oncelog.Key, number uint32) (isHeld bool, err error) {
+	hashed := holdKeyOf(key)
+	err = s.readHolds(func(ledger *meter.Ledger) { isHeld = ledger.Names(hashed, number) })
+	return isHeld, err
+}
+
+func holdKeyOf(key oncelog.Key) meter.HoldKey {
+	topic := sha256.Sum256([]byte(key.Topic))
+	return newHoldKey([8]byte(topic[:]), dedup.NewKey(noTopic, []byte(key.EventID)))
 }
 
 // readHolds calls read with the ledger. The state machine waits until it returns.

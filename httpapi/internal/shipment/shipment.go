@@ -104,7 +104,7 @@ type Result struct {
 // reasons are those for which a single record can be rejected. The first one also stands for a protocol's own errors.
 var reasons = []string{
 	string(wire.CodeInvalidEvent), string(wire.CodeNotJSON), string(wire.CodeTooLarge), "forbidden",
-	oncelog.FailedSchema, oncelog.FailedGrant,
+	oncelog.FailedSchema, oncelog.FailedGrant, oncelog.FailedUsage,
 }
 
 func reasonOf(err error) uint8 {

@@ -2,9 +2,14 @@ package metering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -16,7 +21,7 @@ import (
 //
 // Only a request with grants waits for the check. It reserves nothing, so two grants that arrive at the same
 // time can both pass although only one fits. The meter reports the other as skipped.
-func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now time.Time) error {
+func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, from Sender, now time.Time) error {
 	if len(s.grantedBy(events)) == 0 {
 		return nil
 	}
@@ -26,18 +31,48 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now t
 	}
 	var faults []fault
 	for _, m := range s.grantedBy(events) {
-		err := s.Store.TryGrants(ctx, m, events, now, func(event int, reason error) {
+		reject := func(event int, reason error) {
 			faults = append(faults, fault{event: event, FieldError: oncelog.FieldError{
 				Pointer: fmt.Sprintf("/%d/payload", event),
 				Detail:  fmt.Sprintf("isn't a valid grant for the meter %s: %v", m.Name, reason),
 			}})
-		})
-		if err != nil {
+		}
+		if err := s.Store.TryGrants(ctx, m, events, now, reject); err != nil {
 			return fmt.Errorf("%w: the grants couldn't be checked: %w", oncelog.ErrNotApplied, err)
+		}
+		for i := range events {
+			if events[i].Topic == m.Grants && !from.CantCorrect && hasMisspelledStart(events[i].Payload) {
+				reject(i, errMisspelledStart)
+			}
 		}
 	}
 	slices.SortFunc(faults, func(a, b fault) int { return a.event - b.event })
 	return s.errorFor(events, faults, oncelog.FailedGrant)
+}
+
+var errMisspelledStart = errors.New(`it has a time in a field that resembles "starts", but would be valid immediately; ` +
+	`rename that field, or add "starts": null`)
+
+// hasMisspelledStart reports whether an allowance lacks "starts", but has a time in a field such as "start" or "startDate".
+func hasMisspelledStart(payload []byte) bool {
+	var fields map[string]jsontext.Value
+	if err := json.Unmarshal(payload, &fields); err != nil {
+		return false // The meter can't read such a grant either.
+	}
+	textOf := func(v jsontext.Value) string { return strings.Trim(string(v), `"`) }
+	if fields["starts"] != nil || textOf(fields["expires"]) == oncelog.Never {
+		return false
+	}
+	for name, value := range fields {
+		if !strings.HasPrefix(strings.ToLower(name), "start") {
+			continue
+		}
+		// Any number is a Unix time, but a small one, as in start_balance, is an amount.
+		if at, err := oncelog.ParseTimestamp(textOf(value)); err == nil && at.Year() > 2000 {
+			return true
+		}
+	}
+	return false
 }
 
 // grantedBy returns the meters for which some of the events are grants. A balance that is being built

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/aggregate"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -46,7 +47,7 @@ func newLagging(t *testing.T) *lagging {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &lagging{t: t}
-	n.Service = &Service{Store: s, Node: n, Clock: time.Now, AgreedTime: time.Now, Cluster: &part.Funcs{
+	n.Service = &Service{Store: s, Runner: aggregate.NewRunner(s), Node: n, Clock: time.Now, AgreedTime: time.Now, Cluster: &part.Funcs{
 		CatchUpFunc:      n.catchUp,
 		ProposeFunc:      func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },
 		AwaitMembersFunc: func(context.Context) []string { n.awaited++; return nil },
@@ -181,7 +182,7 @@ func TestABalanceThatIsBeingBuiltJudgesNoEvent(t *testing.T) {
 	require.NoError(t, n.Store.Write(store.RaftPosition{Index: 1, Term: 1}, steps, func() map[string][]byte { return nil }))
 
 	grant.EventID, grant.Payload = "canceled", []byte(`{"n":-5,"expires":"2030-01-01T00:00:00Z"}`)
-	require.NoError(t, n.CheckGrants(t.Context(), []oncelog.Event{grant}, time.Now()))
+	require.NoError(t, n.CheckGrants(t.Context(), []oncelog.Event{grant}, Sender{}, time.Now()))
 	usage := oncelog.Event{Topic: "usage", EventID: "1", Payload: []byte(`{"n":1}`), Limits: oncelog.Limits{"wallet": "0"}}
 	_, err = n.Check(t.Context(), []oncelog.Event{usage}, true)
 	require.ErrorIs(t, err, oncelog.ErrNotReady)

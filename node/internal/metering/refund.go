@@ -17,7 +17,9 @@ import (
 type Refunding struct {
 	// Refund is valid, and has its To.
 	oncelog.Refund
-	Store *store.Store
+	// NamesTopic means that the caller has chosen To, and so the meters that give something back.
+	NamesTopic bool
+	Store      *store.Store
 	// MayRead returns an error if the caller may not read a meter. No result names such a meter, or depends on its rows or
 	// on the keys in its other topics. A meter that loses nothing needn't be readable, unless the refund would bring
 	// back a row that it has forgotten.
@@ -51,6 +53,11 @@ func (r *Refunding) Plan(ctx context.Context) (receipt oncelog.RefundReceipt, re
 	stillCharged, err := r.stillCharged(ctx)
 	if err != nil {
 		return receipt, refund, err
+	}
+	// The refund's key would be used up, so adding the topic later wouldn't return the money.
+	if len(stillCharged) > 0 && !r.NamesTopic {
+		return receipt, refund, cannotRefund(`the balance %s would keep the charge, because it lacks the topic %q; `+
+			`add that topic with "oncelog meter change", or name the refund's topic with "to" or --to`, stillCharged[0], r.To)
 	}
 	if err := charge.checkCharge(r.To, stillCharged); err != nil {
 		return receipt, refund, err

@@ -105,7 +105,6 @@ func noCharge(to string, stillCharged []string) error {
 	}
 	var clauses []string
 	for _, name := range stillCharged {
-		// The command "oncelog refund" looks for these words.
 		clauses = append(clauses, "the balance "+name+" has counted it")
 	}
 	return fmt.Errorf(`%w in a meter with the topic %q, but %s; add that topic with "oncelog meter change", `+

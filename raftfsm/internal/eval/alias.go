@@ -45,6 +45,17 @@ func (p *plan) slotOfAmount(name string) (slot int, ok bool) {
 	return slot, isSum || slices.ContainsFunc(p.extras, func(e extra) bool { return e.slot == slot })
 }
 
+// slotsOfSum returns the slots of the meter's own sum, in the order in which amountAt tries them.
+func (p *plan) slotsOfSum() (slots []int) {
+	own := p.inputs[0].slot
+	for _, a := range p.aliases {
+		if a.amount == own {
+			slots = append(slots, a.slot)
+		}
+	}
+	return append(slots, own)
+}
+
 // amountAt returns the number that the current event has for the amount in a slot. An alias wins over the field itself,
 // because clients merge a settlement into its estimate, which may still use the old name.
 func (g *Gauge) amountAt(slot int) (_ decimal, ok bool) {

@@ -44,6 +44,21 @@ func (f Field) Dotted() string {
 	}
 }
 
+// Pointer returns the JSON pointer to a field in an event. It takes each dot of a path for a step into an object.
+func (f Field) Pointer() string {
+	for name, origin := range ownFields {
+		if f.Origin == origin {
+			return "/" + name
+		}
+	}
+	if f.Origin == AtPointer {
+		return "/payload/" + f.Path
+	}
+	return "/payload/" + pathSteps.Replace(f.Path)
+}
+
+var pathSteps = strings.NewReplacer("~", "~0", "/", "~1", ".", "/", "[", "/", "]", "")
+
 // HasBrackets reports whether the path would lead into a list if it were in a condition.
 func (f Field) HasBrackets() bool { return listStep.MatchString(f.Path) }
 

@@ -28,6 +28,9 @@ type Value struct {
 // Missing reports whether the field is absent or null.
 func (v *Value) Missing() bool { return v.Kind <= Null }
 
+// isBlank reports whether v is missing, or is the empty text that a table has in place of a missing value.
+func (v *Value) isBlank() bool { return v.Missing() || v.Kind == String && len(v.Raw) == 0 }
+
 // number returns the value of a number, or of a string that is exactly a number. ok is false if v
 // isn't numeric.
 func (v *Value) number() (d decimal, ok bool) {

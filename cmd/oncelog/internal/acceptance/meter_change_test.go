@@ -28,9 +28,9 @@ func runsAtNewNode(t *testing.T) func(status int, line string) result {
 func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 	t.Parallel()
 	run := runsAtNewNode(t)
-	run(cli.ExitGood, createWallet)
-	require.Regexp(t, `^after +topics +where +aliases\n +0 +usage\n.* isn't protected`, run(cli.ExitGood, "meter change wallet").out)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme","cost":5,"status":200}`)
+	run(cli.ExitGood, createWallet+" --after 0")
+	require.Regexp(t, `^after +topics +where +aliases\n +0 +usage\n.* isn't protected`, run(cli.ExitGood, "meter change wallet").out)
 	for _, c := range [][2]string{
 		{"--alias usd=cost", `^warning: a negative amount in cost can create credit, and schemas ignore aliases.*\n$`},
 		{"--topic usage,batch", `^warning: .*needs batch too.*403.*erase --meters.*\nwarning: a negative amount in batch.*\n.*no such topic\n$`},
@@ -88,8 +88,9 @@ the meter wallet is protected against removal
 
 	// Neither a busy topic nor an earlier typo hides the next one.
 	run(cli.ExitGood, "load --events 16000")
-	for _, typo := range []string{"stauts<400", "stauts<300"} {
-		assert.Contains(t, run(cli.ExitGood, "meter change wallet --where "+typo).err, "check the spelling")
+	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, "check the spelling")
+	for _, typo := range []string{"stauts<400", "stauts<300 --dry-run"} {
+		assert.Contains(t, run(cli.ExitUsage, "meter change wallet --where "+typo).err, `did you mean "status"?`)
 	}
 }
 

@@ -162,9 +162,8 @@ func (s shop) refundNextToOtherBalances() {
 	s.store("usage", "all", "2026-12-06", `{"customer":"acme","usd":5,"tokens":7,"minutes":1}`)
 	s.store("usage", "tokens", "2026-12-06", `{"customer":"acme","tokens":7}`)
 
-	const quota, minutes = "the balance quota gives nothing back", "the balance minutes gives nothing back"
-	require.NotContains(s, s.run("refund -t usage --event-id tokens", cli.ExitGood, quota, "refunded 0 charges"), minutes)
-	s.run("refund -t usage --event-id all", cli.ExitUsage, quota, minutes)
-	s.run("refund -t usage --event-id all --yes", cli.ExitGood, quota, minutes, "refunded 1 charge")
-	s.run("refund -t usage --event-id all --yes", cli.ExitGood, quota, minutes, "1 already refunded")
+	s.run("refund -t usage --event-id tokens", cli.ExitFailed, "the balance quota would keep the charge")
+	s.run("refund -t usage --event-id all --yes", cli.ExitFailed, "the balance minutes would keep the charge", "refunded 0 charges")
+	s.run("refund -t usage --event-id all --yes --to refund", cli.ExitGood, "refunded 1 charge")
+	s.run("refund -t usage --event-id all --yes", cli.ExitGood, "1 already refunded")
 }

@@ -36,7 +36,8 @@ func TestRefund(t *testing.T) {
 	want("refund -t usage --where status!= --yes", cli.ExitUsage, "must not be empty")
 	want("refund -t usage --where status!=200,201 --yes", cli.ExitUsage, "nothing was refunded")
 	want("refund -t usage,usgae --where status=500 --yes", cli.ExitUsage, "nothing was refunded")
-	for _, condition := range []string{"staus!=200", "staus=500", "!staus", `"a=b"!=1`, "tags[]!=a", "region!=eu"} {
+	want("refund -t usage --yes --where staus!=200", cli.ExitUsage, "nothing was refunded", `did you mean "status"?`)
+	for _, condition := range []string{`"staus"!=200`, "staus=500", "!/payload/staus", `"a=b"!=1`, "tags[]!=a", "region!=eu"} {
 		want("refund -t usage --yes --where "+condition, cli.ExitUsage, "no selected event has the field")
 	}
 	want(failures+" --yes --since 2026-12-21T09:00Z --until 2026-12-21T10:00Z", cli.ExitGood, "refunded 0 charges")
@@ -76,9 +77,10 @@ func TestRefundGuidesASecondProductToItsOwnTopic(t *testing.T) {
 	want("refund -t sms --event-id s1 --yes", cli.ExitFailed, "--to")
 
 	want("meter change sms -t sms,refund,sms-refund", cli.ExitGood)
-	want("refund -t usage --event-id r1 --yes", cli.ExitFailed, "topic!=refund")
+	want("refund -t usage --event-id r1 --yes", cli.ExitFailed, "the balance quota would keep the charge")
+	want("refund -t usage --event-id r1 --yes --to refund", cli.ExitFailed, "topic!=refund")
 	want("meter change sms --where topic!=refund", cli.ExitGood)
-	want("refund -t usage --event-id r1 --yes", cli.ExitGood, "refunded 1 charge", "the balance quota gives nothing back")
+	want("refund -t usage --event-id r1 --yes --to refund", cli.ExitGood, "refunded 1 charge")
 	want("refund -t sms --event-id s1 --to sms-refund --yes", cli.ExitGood, "refunded 1 charge")
 }
 

@@ -41,6 +41,7 @@ var rejectionHints = map[string]string{
 	oncelog.FailedLimits: `The events have a limit on a missing meter, or lack that meter's amount or group. The sender's ` +
 		`response names the cause. "oncelog audit" shows if someone has removed or changed a meter.`,
 	oncelog.FailedGrant: `A balance couldn't count the grants. The sender's response names the fault.`,
+	oncelog.FailedUsage: `A meter couldn't count the events, or they would have created credit. The sender's response names the fault.`,
 	"invalid_event":     `A field of the event is missing or invalid. The sender's response names it.`,
 	"rate_limited":      `The token has reached its rate, which "oncelog token list" shows. Clients retry later.`,
 	"queue_full":        `A node had more events than it could store in time. Clients retry later.`,

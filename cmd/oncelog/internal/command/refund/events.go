@@ -27,9 +27,7 @@ type event struct {
 	refundID uint64
 	// amounts takes less memory than a receipt's map.
 	amounts oncelog.MeterTotals
-	// stillCharged names the balances that keep the charge, according to the receipt.
-	stillCharged []string
-	// reason is set if the state is failed or free.
+	// reason is set if the state is failed.
 	reason string
 }
 
@@ -103,9 +101,8 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 		e.state = negative
 		return nil
 	}
-	receipt, err := o.send(ctx, oncelog.Refund{Key: e.Key, To: o.to, DryRun: dryRun})
+	receipt, err := o.send(ctx, oncelog.Refund{Key: e.Key, To: o.namedTo, DryRun: dryRun})
 	e.refundID = receipt.ID
-	e.stillCharged = receipt.StillCharged
 	e.amounts = oncelog.MeterTotals{}
 	isNegative := errors.Is(err, oncelog.ErrNegativeCharge)
 	// A correction may have kept one of its original's positive amounts. Only the user can tell it from a charge with a
@@ -120,7 +117,6 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 		e.state = negative
 	case dryRun && errors.Is(err, oncelog.ErrNoCharge):
 		e.state = free
-		e.reason = err.Error()
 	case isOwnError(err):
 		e.state = failed
 		e.reason = err.Error()

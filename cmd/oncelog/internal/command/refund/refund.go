@@ -22,6 +22,8 @@ type command struct {
 	cli.ClientOptions
 	erase.Selection
 	to string
+	// namedTo is to if the flag was given, and otherwise "". A node then rejects a refund that a balance would miss.
+	namedTo string
 
 	console *console.Console
 	log     *client.Client
@@ -67,6 +69,9 @@ func (o *command) complete(changed func(string) bool) error {
 	if err := o.Complete(nil, changed); err != nil {
 		return err
 	}
+	if changed("to") {
+		o.namedTo = o.to
+	}
 	narrowing := []string{"where", "search", "event-id", "source", "before", "since", "until"}
 	if len(o.Topics) == 0 || o.Query.After == 0 && !slices.ContainsFunc(narrowing, changed) {
 		return cli.Usagef("select the charges with --topic and at least one more flag, such as --event-id, --since or --where")
@@ -92,7 +97,7 @@ func (o *command) run(ctx context.Context, log *client.Client) error {
 	if err := o.checkTopics(ctx, events); err != nil {
 		return err
 	}
-	if err := o.warnOfMeters(ctx, events); err != nil {
+	if err := o.warnOfManualRefunds(ctx, events); err != nil {
 		return err
 	}
 	plan := summarize(events, refundable)

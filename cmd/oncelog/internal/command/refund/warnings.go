@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -35,32 +34,12 @@ func (o *command) warnOfRemoved(ctx context.Context) error {
 	return err
 }
 
-// warnOfMeters prints the warnings that depend on the meters' definitions.
-func (o *command) warnOfMeters(ctx context.Context, events []*event) error {
+// warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
+func (o *command) warnOfManualRefunds(ctx context.Context, events []*event) error {
 	meters, err := o.log.Meters(ctx, oncelog.Linearizable)
 	if err != nil {
 		return err
 	}
-	for _, m := range meters {
-		keepsCharge := func(e *event) bool { return e.staysChargedIn(&m.Meter) }
-		if m.IsBalance() && !m.Topics.Match(o.to) && slices.ContainsFunc(events, keepsCharge) {
-			o.warn("the balance %s gives nothing back, because it lacks the topic %q; "+
-				"add that topic before you refund, or refund again with a --to that only this balance has", m.Name, o.to)
-		}
-	}
-	return o.warnOfManualRefunds(ctx, events, meters)
-}
-
-// staysChargedIn reports whether a balance without the refund's topic has charged for the event.
-func (e *event) staysChargedIn(m *oncelog.Meter) bool {
-	if e.state == free {
-		return strings.Contains(e.reason, "the balance "+m.Name+" has counted it")
-	}
-	return slices.Contains(e.stillCharged, m.Name)
-}
-
-// warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
-func (o *command) warnOfManualRefunds(ctx context.Context, events []*event, meters []oncelog.MeterStatus) error {
 	charges := make(map[int64][]*event) // by timestamp
 	for _, e := range events {
 		if e.state == refundable {

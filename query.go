@@ -137,7 +137,8 @@ type Query struct {
 	Log string
 	// Whole makes the query fail if events are missing: if retention removed an event at this
 	// position or later that matches the query's topics and event_id, the query returns a
-	// [*TrimmedError]. With 0, it returns the events that are left.
+	// [*TrimmedError]. With 0, it returns the events that are left, except that an [Aggregation] with
+	// Since and without a Window fails if its time range may have lost events.
 	Whole uint64
 	// Since (inclusive) and Until (exclusive) select events by their timestamp. The zero time means
 	// no bound.

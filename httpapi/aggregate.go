@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/pin"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // scan computes the totals of the topics that the grant in ctx allows.
@@ -32,7 +33,7 @@ func (l scannedLog) Now() time.Time { return l.s.cfg.Clock() }
 
 func (l scannedLog) Lineage() pin.Lineage { return l.s.cfg.Lineage() }
 
-func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) query.Findings {
 	a.Allowed = l.asked
 	return l.s.review(ctx, a)
 }

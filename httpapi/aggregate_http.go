@@ -25,7 +25,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
 		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
 		"sum", "min", "max", "avg", "distinct", "last", "p50", "p90", "p95", "p99",
-		"by", "window", "empty", "empty_until", "top", "expect", "format")
+		"by", "window", "empty", "empty_until", "top", "expect", "skip_invalid", "format")
 	if err != nil {
 		return err
 	}
@@ -77,6 +77,7 @@ func (s *Server) runScan(
 // aggregation parses the parameters of GET /aggregate.
 func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Consistency, err error) {
 	a.Zone = p.values.Get("zone")
+	until := p.values.Get("until") // p.query replaces it
 	if p.values.Get("after") == "last" {
 		p.values.Set("after", strconv.FormatUint(oncelog.Newest, 10))
 	}
@@ -96,6 +97,12 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	zone, _ := query.LoadZone(a.Zone) // p.query has checked it
 	if a.Zone != "" {
 		a.Zone = zone.String() // for the permalink
+	}
+	if err := query.CheckLastDay(a.Since, a.Until, until, zone, p.now); err != nil {
+		return a, c, err
+	}
+	if err := p.flag("skip_invalid", &a.SkipInvalid); err != nil {
+		return a, c, err
 	}
 	if err := p.window(&a.Window); err != nil {
 		return a, c, err

@@ -128,7 +128,7 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	}
 	if len(settings.Where) > 0 {
 		selected := oncelog.Query{Allowed: c.Topics, Source: c.Source, Where: c.Where}
-		warnings = append(warnings, s.review(r.Context(), oncelog.Aggregation{Query: selected})...)
+		warnings = append(warnings, s.review(r.Context(), oncelog.Aggregation{Query: selected}).Warnings()...)
 	}
 	wire.SetWarnings(w.Header(), append(warnings, s.reviewKey(r.Context(), &c)...))
 	return answer(s, w, status, &c, wire.AppendConsumer)

@@ -25,7 +25,7 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	}
 	// A key selects a field in the same way as a group does.
 	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
-	w, isMissing := aboutGroups(s.review(ctx, groups))
+	w, isMissing := aboutGroups(s.review(ctx, groups).Warnings())
 	// A search for the selected events can take long, so it only checks a suspicion.
 	if isMissing && (c.Source != "" || len(c.Where) > 0) {
 		w, isMissing = s.checkSuspicion(ctx, c, groups, w)
@@ -79,14 +79,14 @@ func (s *Server) reviewSelected(ctx context.Context, c *oncelog.Consumer, a once
 	}
 	recent := max(newest, selectionReach) - selectionReach
 	log := &selectedLog{log: s.log, consumer: c, after: recent, before: newest + 1}
-	warnings := query.Review(ctx, log, a, nil)
+	findings := query.Review(ctx, log, a, nil)
 	// A consumer that is far behind may only select old events.
 	if !log.hasEvents && c.Done < recent {
 		log.after = c.Done
 		log.before = min(c.Done+selectionReach, recent) + 1
-		warnings = query.Review(ctx, log, a, nil)
+		findings = query.Review(ctx, log, a, nil)
 	}
-	return warnings, log.hasEvents
+	return findings.Warnings(), log.hasEvents
 }
 
 // selectedLog is a [query.Log] with the events between two positions that a consumer selects. It knows nothing about topics.

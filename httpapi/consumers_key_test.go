@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // searchedLog counts the searches for disputes.
@@ -21,11 +22,11 @@ type searchedLog struct {
 }
 
 // Review only knows the field customer.
-func (*searchedLog) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatterns) []oncelog.Warning {
+func (*searchedLog) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatterns) query.Findings {
 	if slices.Contains(a.By, "/payload/customer") {
 		return nil
 	}
-	return []oncelog.Warning{{Parameter: "by"}}
+	return query.Findings{}.With(oncelog.Warning{Parameter: "by"})
 }
 
 func (l *searchedLog) Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error] {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // endlessLog works on each query until its context ends.
@@ -39,7 +40,7 @@ func (l *endlessLog) Scan(ctx context.Context, _ oncelog.Aggregation, _ func(onc
 	return l.work(ctx)
 }
 
-func (l *endlessLog) Review(ctx context.Context, _ oncelog.Aggregation, _ oncelog.TopicPatterns) []oncelog.Warning {
+func (l *endlessLog) Review(ctx context.Context, _ oncelog.Aggregation, _ oncelog.TopicPatterns) query.Findings {
 	if l.reviews {
 		_ = l.work(ctx)
 	}

@@ -36,6 +36,9 @@ func (s *Server) follow(
 	if err := resume(r, &q); err != nil {
 		return err
 	}
+	if err := query.CheckSelection(q.Where, q.Since, q.Until); err != nil {
+		return err
+	}
 	ctx, end := context.WithCancelCause(r.Context())
 	cancel := func() { end(nil) }
 	defer cancel()
@@ -49,9 +52,11 @@ func (s *Server) follow(
 	if q.Limit > 0 {
 		l.left = q.Limit
 	}
-	warn := s.warnerFor(w, r, q)
+	review := s.reviewerFor(w, r, q)
 	l.check = func(newest uint64, c oncelog.Consistency) error {
-		warn() // the node has caught up, or has given up on that
+		if err := review(); err != nil { // the node has caught up, or has given up on that
+			return err
+		}
 		return s.checkPlace(w.Header(), p, placeOf(r, p, &q), newest, c)
 	}
 	w.Header()["Vary"] = varyAccept

@@ -291,7 +291,11 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	if err := p.time("since", zone, p.now, &q.Since); err != nil {
 		return q, err
 	}
+	until := p.values.Get("until") // p.time replaces it
 	if err := p.time("until", zone, p.now, &q.Until); err != nil {
+		return q, err
+	}
+	if err := query.CheckLastDay(q.Since, q.Until, until, zone, p.now); err != nil {
 		return q, err
 	}
 	if err := p.time("at", zone, p.now, &q.At); err != nil {

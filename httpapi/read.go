@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // layout is the text around and between the events of a response.
@@ -66,6 +67,9 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if media == mediaStream {
 		return s.follow(w, r, p, q, c)
 	}
+	if err := query.CheckSelection(q.Where, q.Since, q.Until); err != nil {
+		return err
+	}
 	timeout, err := s.timeout(r.Header)
 	if err != nil {
 		return err
@@ -77,7 +81,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if wait == 0 && q.IsFiltered() {
 		defer s.timeQuery(r)()
 	}
-	warn := s.warnerFor(w, r, q)
+	review := s.reviewerFor(w, r, q)
 	if wait > 0 {
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)
 	} else {
@@ -87,7 +91,10 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.cutAtFence(r, c)()
-	warn()
+	if err := review(); err != nil {
+		delete(w.Header(), "Link") // it would lead past the error
+		return err
+	}
 	w.Header()["Vary"] = varyAccept
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
 		sc := s.getScratch()

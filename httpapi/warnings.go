@@ -6,43 +6,49 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// review returns the warnings about a query as its sender wrote it. The node must have caught up, or
+// review returns the findings about a query as its sender wrote it. The node must have caught up, or
 // it could call a new topic unknown.
-func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+func (s *Server) review(ctx context.Context, a oncelog.Aggregation) query.Findings {
 	var granted oncelog.Query
 	limitToGrant(ctx, &granted)
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
-	return append(s.log.Review(ctx, a, granted.Allowed), wire.ZoneWarnings(a.Zone)...)
+	return s.log.Review(ctx, a, granted.Allowed).With(wire.ZoneWarnings(a.Zone)...)
 }
 
-// warnerFor returns a function that adds the warnings about a request for events to its response. Only
-// its first call has an effect.
-func (s *Server) warnerFor(w http.ResponseWriter, r *http.Request, q oncelog.Query) (warn func()) {
-	return sync.OnceFunc(func() {
+// reviewerFor returns a function that rejects a request for events if it has a mistake, and otherwise adds its warnings to
+// the response. Only its first call has an effect.
+func (s *Server) reviewerFor(w http.ResponseWriter, r *http.Request, q oncelog.Query) (review func() error) {
+	return sync.OnceValue(func() error {
 		asked := r.URL.Query()
 		a := oncelog.Aggregation{Query: q, Zone: asked.Get("zone")}
 		// A reader who follows links or reconnects has had the review with the first response.
 		if asked.Has("log") && asked.Has("after") || r.Header.Get("Last-Event-ID") != "" {
 			wire.SetWarnings(w.Header(), query.Doubts(a))
-			return
+			return nil
 		}
 		// A client that has closed its sending side still gets a response.
 		ctx, reviewed := untilClientLeaves(context.WithoutCancel(r.Context()), r)
 		defer reviewed()
-		warnings := s.review(ctx, a)
-		// "oncelog erase" stops at any warning. It always sends a time of day, so only a bare date gets this one.
-		if _, err := time.Parse(time.DateOnly, asked.Get("until")); err == nil {
-			warnings = append(warnings, query.LastDayWarnings(q.Since, q.Until, a.Zone)...)
+		findings := s.review(ctx, a)
+		check := findings.CheckList
+		// The link to an earlier page only has before and log.
+		if asked.Has("after") || asked.Has("cursor") || asked.Has("log") {
+			check = findings.CheckTopics
 		}
-		wire.SetWarnings(w.Header(), warnings)
+		if err := check(); err != nil {
+			return err
+		}
+		zone, _ := query.LoadZone(a.Zone) // params.times has checked it
+		lastDay := query.LastDayWarnings(q.Since, q.Until, asked.Get("until"), zone, s.cfg.Clock())
+		wire.SetWarnings(w.Header(), findings.With(lastDay...).Warnings())
+		return nil
 	})
 }
 

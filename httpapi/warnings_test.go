@@ -8,25 +8,24 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 func TestEveryFormOfResponseHasTheWarnings(t *testing.T) {
 	t.Parallel()
 	log := newScanner(`{"c":"é"}`)
-	const warning = `[{"code":"doubtful","parameter":"where","value":"c!='é'","detail":` +
-		`"the quotes are part of the value; write c!=\"é\"; if you mean this exact text, write c!=\"'é'\""}]`
-	where := "where=" + url.QueryEscape("c!='é'")
-	require.Contains(t, log.get(t, "/aggregate?"+where).Body.String(), `"warnings":`+warning)
+	const warning = `[{"code":"doubtful","parameter":"zone","value":"EST","detail":` +
+		`"this zone has no daylight saving time; name a place, such as America/New_York"}]`
+	require.Contains(t, log.get(t, "/aggregate?zone=EST").Body.String(), `"warnings":`+warning)
 	for target, accept := range map[string]string{
 		"/aggregate?":      "text/csv",
 		"/events?":         "application/json",
 		"/events?wait=1&":  "application/x-ndjson",
 		"/events?limit=1&": "text/event-stream",
 	} {
-		h := log.get(t, target+where, "Accept: "+accept).Header()
-		inASCII := strings.ReplaceAll(warning, "é", `\u00e9`)
-		require.Equal(t, inASCII, h.Get(wire.WarningsHeader), target)
+		h := log.get(t, target+"zone=EST", "Accept: "+accept).Header()
+		require.Equal(t, warning, h.Get(wire.WarningsHeader), target)
 		require.NotContains(t, log.get(t, target+"where=c", "Accept: "+accept).Header(), wire.WarningsHeader, target)
 	}
 }
@@ -34,11 +33,12 @@ func TestEveryFormOfResponseHasTheWarnings(t *testing.T) {
 func TestWarningsFitTheHeadersOfAProxy(t *testing.T) {
 	t.Parallel()
 	var many []string
-	for n := range 100 {
-		many = append(many, "c='"+strings.Repeat("x", n)+"'")
+	for n := range oncelog.MaxFunctions {
+		many = append(many, "'"+strings.Repeat("é", n)+"'")
 	}
-	for _, where := range [][]string{many, {"c='" + strings.Repeat("😀", 3000) + "'"}} {
-		h := newScanner(`{}`).get(t, "/events?"+url.Values{"where": where}.Encode()).Header()
+	for _, fields := range [][]string{many, {"'" + strings.Repeat("😀", 3000) + "'"}} {
+		h := newScanner(`{}`).get(t, "/aggregate?format=csv&after=1&"+url.Values{"max": fields}.Encode()).Header()
+		require.Regexp(t, `^[ -~]+$`, h.Get(wire.WarningsHeader), "a header must be ASCII")
 		require.NotEmpty(t, wire.WarningsOf(h))
 		require.LessOrEqual(t, len(h.Get(wire.WarningsHeader)), 2000)
 	}

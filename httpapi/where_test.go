@@ -64,7 +64,7 @@ func TestLinksHaveAbsoluteTimes(t *testing.T) {
 			"since=today&zone=Asia/Tokyo":                   "1999-12-31T15:00:00Z",
 			"since=last+month":                              "1999-12-01T00:00:00Z",
 			"since=7d&zone=Asia/Tokyo":                      "1999-12-25T00:00:00Z",
-			"since=60":                                      "1970-01-01T00:01:00Z",
+			"since=0":                                       "1970-01-01T00:00:00Z",
 			"since=1700000000&zone=Asia/Tokyo":              "2023-11-14T22:13:20Z",
 			"since=2025-12-01&zone=Europe/Berlin":           "2025-11-30T23:00:00Z",
 			"since=20251201T120000&zone=Europe/Berlin":      "2025-12-01T11:00:00Z",
@@ -78,7 +78,7 @@ func TestLinksHaveAbsoluteTimes(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, url.Values{"after": {"1"}, "limit": {"1"}, "log": {"new"}, "since": {want}}, next.Query(), parameters)
 		}
-		for _, parameters := range []string{"zone=Local", "zone=Mars", "since=1mo", "until=soon"} {
+		for _, parameters := range []string{"zone=Local", "zone=Mars", "since=1mo", "since=60", "until=soon"} {
 			require.Equal(t, http.StatusBadRequest, newScanner().get(t, "/events?"+parameters).Code, parameters)
 		}
 	})

@@ -52,6 +52,7 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 		read := "GET /meters/" + m.Name + "/totals?also=true&" + q.Encode()
 		q.Set("topic", "call")
 		q.Set("zone", m.Zone)
+		q.Set("skip_invalid", "true") // as a meter does
 		for _, f := range slices.Concat(m.Aggregation().Functions, also.List()) {
 			q.Add(string(f.Kind), f.Field)
 		}
@@ -60,6 +61,7 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 
 	a := late.AggregationFor(&oncelog.MeterQuery{Also: true})
 	a.Topics = late.Topics
+	a.SkipInvalid = true
 	scan, err := c.n.local().Aggregate(ctx, a, oncelog.Linearizable)
 	require.NoError(t, err)
 	read, err := c.n.local().MeterTotals(ctx, late.Name, oncelog.MeterQuery{Also: true}, oncelog.Linearizable)

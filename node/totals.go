@@ -4,10 +4,11 @@ import (
 	"context"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// Review returns warnings about what is probably a mistake in a query, such as a misspelled topic or
-// field. They reveal nothing about topics outside of visible, unless that is nil.
-func (s service) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
-	return append(s.aggregations.Review(ctx, a, visible), s.meters.Refusals(&a.Query, visible)...)
+// Review returns what is probably a mistake in a query, such as a misspelled topic or
+// field. It reveals nothing about topics outside of visible, unless that is nil.
+func (s service) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) query.Findings {
+	return s.aggregations.Review(ctx, a, visible).With(s.meters.Refusals(&a.Query, visible)...)
 }

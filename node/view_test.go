@@ -174,10 +174,10 @@ func TestAViewLogsItsWarningsOnce(t *testing.T) {
 		log, err := n.Client(client.WithLogger(slog.New(slog.NewTextHandler(&output, nil))))
 		require.NoError(t, err)
 		defer log.Close()
-		pattern := client.NewView(log, oncelog.Query{Topics: []string{"ord*"}}, addKey)
+		unknown := client.NewView(log, oncelog.Query{Topics: []string{"ordr"}}, addKey)
 		typo := client.NewView(log, oncelog.Query{Where: []string{"vaule>0"}}, addKey)
 		prefix := client.NewView(log, oncelog.Query{Allowed: oncelog.TopicPatterns{"ord*"}}, addKey)
-		requireShows(t, pattern)
+		requireShows(t, unknown)
 		requireShows(t, typo)
 		requireShows(t, prefix)
 		require.Empty(t, output.String(), "an empty log has no topics yet")
@@ -185,7 +185,7 @@ func TestAViewLogsItsWarningsOnce(t *testing.T) {
 		publishNew(t, n, "a", "b", "c")
 		for erased := range uint64(2) { // Each erasure makes the views start over.
 			erasePosition(t, n, erased+1)
-			requireShows(t, pattern)
+			requireShows(t, unknown)
 			requireShows(t, typo)
 		}
 		requireShows(t, prefix, "c")
@@ -194,7 +194,7 @@ func TestAViewLogsItsWarningsOnce(t *testing.T) {
 		ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) { warnings = append(warnings, w) })
 		require.NoError(t, client.NewView(log, oncelog.Query{Topics: []string{"odrer"}}, addKey).Read(ctx, nil))
 		require.Len(t, warnings, 1)
-		require.Regexp(t, `ord\*.*no such topic.*\n.*vaule`, output.String())
+		require.Regexp(t, `ordr.*no such topic.*\n.*vaule`, output.String())
 		require.Equal(t, 2, strings.Count(output.String(), "\n"), output.String())
 	})
 }

@@ -54,6 +54,7 @@ func AggregationParameters(a *oncelog.Aggregation, c oncelog.Consistency) url.Va
 	p.set(a.Empty, "empty", "true")
 	p.set(!a.EmptyUntil.IsZero(), "empty_until", a.EmptyUntil.UTC().Format(time.RFC3339Nano))
 	p.set(a.Log != "", "log", a.Log)
+	p.set(a.SkipInvalid, "skip_invalid", "true")
 	p.set(a.Top != 0, "top", strconv.Itoa(a.Top))
 	p.set(a.Whole > 0, "whole", numberText(a.Whole)) // here, after doesn't imply it
 	p.set(a.Window != "", "window", a.Window)

@@ -1,6 +1,7 @@
 package pin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +22,8 @@ type Log interface {
 	Newest(ctx context.Context, c oncelog.Consistency) (uint64, error)
 	// Lineage returns the log's lineage as the node knows it now.
 	Lineage() Lineage
-	// Review returns the warnings about an aggregation, see [query.Review].
-	Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning
+	// Review returns the findings about an aggregation, see [query.Review].
+	Review(ctx context.Context, a oncelog.Aggregation) query.Findings
 	// Scan computes the totals of the events that the node has, and returns the error of use.
 	Scan(ctx context.Context, a oncelog.Aggregation, use UseTotals) error
 }
@@ -40,8 +41,8 @@ func nowOf(l Log) time.Time {
 type UseTotals = func(totals oncelog.Totals, rows iter.Seq[oncelog.Row]) error
 
 // Scan computes totals with everything that makes them checkable: it fixes the last position, checks
-// the log and the expected count, and adds the permalink and the warnings. Only ctx limits the scan
-// itself.
+// the log and the expected count, rejects mistakes, and adds the permalink and the warnings. Only ctx
+// limits the scan itself.
 func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consistency, use UseTotals) error {
 	if err := a.Validate(); err != nil {
 		return err
@@ -50,6 +51,13 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		return err
 	}
 	asked := a
+	// A saved permalink must keep returning its rows, and its count shows that no event is missing.
+	if isPermalink(&asked) {
+		a.SkipInvalid = true
+		a.Whole = cmp.Or(a.Whole, oncelog.Newest)
+	} else if err := query.CheckSelection(a.Where, a.Since, a.Until); err != nil {
+		return err
+	}
 	if err := pinQuery(ctx, l, &a.Query, c); err != nil {
 		return err
 	}
@@ -58,26 +66,51 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		// from clocks that are ahead.
 		a.EmptyUntil = nowOf(l)
 	}
-	warnings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
+	findings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
+	if err := checkBeforeScan(findings, &asked); err != nil {
+		return err
+	}
 	err := l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		if a.Expect != nil && *a.Expect != t.Count {
 			return unexpectedCount(*a.Expect, &t)
+		}
+		if !continues(&asked) {
+			if err := findings.CheckTotals(&a, &t, rows); err != nil {
+				return err
+			}
 		}
 		t.Log = a.Log
 		t.Through = a.Before - 1
 		t.Permalink = permalink(a, t.Count)
 		// The order of the functions depends on how a request was written.
 		slices.SortFunc(t.Skipped, func(x, y oncelog.Skipped) int { return strings.Compare(x.Field, y.Field) })
+		warnings := findings.Warnings()
 		if t.Count > 0 {
 			warnings = slices.DeleteFunc(warnings, query.ExplainsNoMatch)
 		}
-		t.Warnings = slices.Concat(warnings, query.UntilWarnings(a.Since, a.Until, a.Zone), t.Warnings)
+		t.Warnings = slices.Concat(warnings, query.LastSecondWarnings(a.Since, a.Until, a.Zone), t.Warnings)
 		return use(t, rows)
 	})
 	if errors.Is(err, context.DeadlineExceeded) && wire.ProblemOf(err).Code == wire.CodeInternal {
 		return fmt.Errorf("%w: %w", oncelog.ErrUnavailable, err) // running out of time isn't a failure of the node
 	}
 	return err
+}
+
+func isPermalink(a *oncelog.Aggregation) bool { return a.Expect != nil && a.Before > 0 && a.Log != "" }
+
+// continues reports whether an aggregation builds on an earlier response.
+func continues(a *oncelog.Aggregation) bool { return a.After > 0 || a.Before > 0 && a.Log != "" }
+
+// checkBeforeScan returns the first mistake that no result could disprove.
+func checkBeforeScan(findings query.Findings, a *oncelog.Aggregation) error {
+	switch {
+	case isPermalink(a):
+		return nil
+	case continues(a):
+		return findings.CheckTopics()
+	}
+	return findings.CheckBeforeScan()
 }
 
 // pinQuery waits until the node has what c demands, and then makes q select the same events at any
@@ -122,7 +155,8 @@ func pinQuery(ctx context.Context, l Log, q *oncelog.Query, c oncelog.Consistenc
 // Events can only disappear from its range, so the same count means the same events.
 func permalink(a oncelog.Aggregation, count uint64) string {
 	a.Expect = &count
-	a.Whole = 0 // it would also fail after removals that don't change the result
+	a.Whole = 0           // it would also fail after removals that don't change the result
+	a.SkipInvalid = false // a permalink implies it
 	return "?" + wire.AggregationParameters(&a, oncelog.Linearizable).Encode()
 }
 

@@ -35,8 +35,6 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 	for _, f := range a.Functions {
 		doubt(string(f.Kind), f.Field, doubtAboutColumn(f.Field))
 	}
-	doubt("since", timeText(a.Since), doubtAboutTime(a.Since))
-	doubt("until", timeText(a.Until), doubtAboutTime(a.Until))
 	doubt("zone", a.Zone, doubtAboutZone(a.Zone))
 	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where))
 }
@@ -80,27 +78,10 @@ func doubtAboutColumn(name string) string {
 
 // pointerTo returns the JSON pointer for a path such as items[0].sku.
 func pointerTo(path string) string {
-	return "/payload/" + strings.NewReplacer("~", "~0", "/", "~1", ".", "/", "[", "/", "]", "").Replace(path)
+	return eval.Field{Origin: eval.AtDottedPath, Path: path}.Pointer()
 }
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
-
-// doubtAboutTime notices a small number that was meant as a duration, such as since=3600. The number
-// 0 is a common way to say "always".
-func doubtAboutTime(t time.Time) string {
-	if seconds := t.Unix(); seconds > 0 && seconds < 1e7 && t.Year() == 1970 && !isMidnightSomewhere(t) {
-		return fmt.Sprintf("a number is a Unix time, and this one is in 1970; "+
-			"for a time before now, add a unit, as in %ds", seconds)
-	}
-	return ""
-}
-
-// isMidnightSomewhere reports whether t could be the date 1970-01-01 in a zone west of Greenwich. The
-// first two hours don't count: as good as nobody lives there, but 3600 and 7200 are common.
-func isMidnightSomewhere(t time.Time) bool {
-	seconds := t.Unix()
-	return seconds%1800 == 0 && seconds > 2*3600 && seconds <= 12*3600
-}
 
 var (
 	zonesWithoutSummer = map[string]string{"EST": "America/New_York", "MST": "America/Denver"}
@@ -125,16 +106,11 @@ func emptyRange(parameter, value, text string, args ...any) oncelog.Warning {
 	return oncelog.Warning{Code: oncelog.WarnEmptyRange, Parameter: parameter, Value: value, Detail: detail}
 }
 
-// emptyRanges returns the warnings about times and positions that end before they begin.
+// emptyRanges returns the warnings about times and positions with nothing between them.
 func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
-	switch until := timeText(q.Until); {
-	case q.Since.IsZero() || q.Until.IsZero():
-	case q.Until.Equal(q.Since):
-		warnings = append(warnings, emptyRange("until", until,
+	if !q.Since.IsZero() && q.Until.Equal(q.Since) {
+		warnings = append(warnings, emptyRange("until", timeText(q.Until),
 			"it equals since and is exclusive, so no event can match; for a whole day, write the next day"))
-	case q.Until.Before(q.Since):
-		warnings = append(warnings, emptyRange("until", until,
-			"it's earlier than since (%s), so no event can match; swap them, or check the year", timeText(q.Since)))
 	}
 	// A reader who has seen everything below Before continues with After = Before-1, on purpose.
 	if q.Before > 0 && q.After >= q.Before && q.After != oncelog.Newest {
@@ -181,14 +157,29 @@ func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 
 func isAmong[T comparable](v T, others ...T) bool { return slices.Contains(others, v) }
 
-// CheckStrictly is like [Check], and also rejects conditions that [Doubts] would warn about. It's for
-// conditions that stay in force, where nobody would see a warning.
+// CheckStrictly is like [Check], and also rejects conditions that [Doubts] would warn about.
 func CheckStrictly(where []string) error {
 	if err := Check(where, nil); err != nil {
 		return err
 	}
-	if doubts := Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}}); len(doubts) > 0 {
-		return &Error{Parameter: doubts[0].Parameter, Value: doubts[0].Value, Detail: doubts[0].Detail}
+	return firstAsError(Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}}))
+}
+
+func firstAsError(warnings []oncelog.Warning) error {
+	if len(warnings) == 0 {
+		return nil
 	}
-	return nil
+	return &Error{Parameter: warnings[0].Parameter, Value: warnings[0].Value, Detail: warnings[0].Detail}
+}
+
+// CheckSelection returns an [*Error] if a read's conditions or times can't mean what their author thinks. Equal times are
+// valid, because a program that reads what is new since its last run can get them.
+func CheckSelection(where []string, since, until time.Time) error {
+	if !since.IsZero() && !until.IsZero() && until.Before(since) {
+		return &Error{
+			Parameter: "until", Value: timeText(until),
+			Detail: fmt.Sprintf("it's earlier than since (%s), so no event can match; swap them, or check the year", timeText(since)),
+		}
+	}
+	return CheckStrictly(where)
 }

@@ -73,7 +73,7 @@ func (x *Excerpt) Add(r *oncelog.Record) {
 // unknown if it resembles a topic that isn't selected.
 func (x *Excerpt) Review(ctx context.Context) []oncelog.Warning {
 	log := excerptLog{x}
-	warnings := Review(ctx, log, oncelog.Aggregation{Query: x.q}, nil)
+	warnings := Review(ctx, log, oncelog.Aggregation{Query: x.q}, nil).Warnings()
 	others := slices.DeleteFunc(log.TopicNames(nil, comparedTopics), func(name string) bool {
 		return x.ofTopics.matcher.Match(&oncelog.Record{ID: 1, Event: oncelog.Event{Topic: name}})
 	})

@@ -83,20 +83,17 @@ func fieldAt(path string) string {
 // misfitOfShape returns advice if a condition compares a whole list or object, or numbers as texts.
 // Such a condition can match events, but not the ones that its author has in mind.
 func misfitOfShape(c *eval.Condition, values []eval.Value) string {
-	startsWith := func(bracket byte) func(eval.Value) bool {
-		return func(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == bracket }
-	}
 	// An operand in JSON, and ~, look at the whole text on purpose.
 	whole := c.QuotedName || c.Operator == eval.Contains || strings.IndexAny(c.Operand, "[{") == 0
 	switch {
-	case !whole && c.Field.Origin != eval.AtPointer && slices.ContainsFunc(values, startsWith('[')):
+	case !whole && c.Field.Origin != eval.AtPointer && slices.ContainsFunc(values, isList):
 		inList := *c
 		inList.Name += "[]"
 		if c.Name[0] == '/' {
 			inList.Name = "payload." + c.Field.Path + "[]"
 		}
 		return fmt.Sprintf("%s is a list; to look at its elements, write %s", c.Name, inList.String())
-	case !whole && all(values, startsWith('{')):
+	case !whole && all(values, isObject):
 		return fmt.Sprintf("%s is an object; name one of its fields, as in %[1]s.id", c.Name)
 	case c.Operator.IsOrder() && !c.Quoted && !IsNumeric(c.Operand) && all(values, isNumeric):
 		return numbersAdvice(c)
@@ -137,6 +134,10 @@ func misfitOfValue(c *eval.Condition, values []eval.Value) string {
 	}
 	return ""
 }
+
+func isList(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == '[' }
+
+func isObject(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == '{' }
 
 func isNumeric(v eval.Value) bool {
 	_, ok := v.Amount()

@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -9,13 +10,8 @@ import (
 
 // The warnings in this file aren't among the [Doubts], because those stop an erasure, or the creation of a meter.
 
-// UntilWarnings returns the warnings about a range whose author probably thinks that it includes until.
-func UntilWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
-	return append(LastDayWarnings(since, until, zoneName), lastSecondWarnings(since, until, zoneName)...)
-}
-
-// lastSecondWarnings returns a warning if a range ends at 23:59:59 or 23:59:59.999.
-func lastSecondWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
+// LastSecondWarnings returns a warning if a range ends at 23:59:59 or 23:59:59.999.
+func LastSecondWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
 	zone, err := LoadZone(zoneName)
 	if err != nil {
 		return nil
@@ -38,22 +34,27 @@ func lastSecondWarnings(since, until time.Time, zoneName string) []oncelog.Warni
 	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: until.In(zone).Format(time.RFC3339Nano), Detail: detail}}
 }
 
-// LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month.
-func LastDayWarnings(since, until time.Time, zoneName string) []oncelog.Warning {
-	if since.IsZero() || !until.After(since) {
-		return nil
-	}
-	zone, err := LoadZone(zoneName)
-	if err != nil {
+// LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month that is over.
+// written is the text of until, which must be a bare date. So "this month until today" is right on the 31st too.
+func LastDayWarnings(since, until time.Time, written string, zone *time.Location, now time.Time) []oncelog.Warning {
+	if since.IsZero() || !until.After(since) || !bareDate.MatchString(written) {
 		return nil
 	}
 	beginsMonth := func(t time.Time) bool { return t.Month() != t.Add(-time.Nanosecond).Month() }
 	next := until.In(zone).AddDate(0, 0, 1)
-	if !beginsMonth(since.In(zone)) || !beginsMonth(next) {
+	if !beginsMonth(since.In(zone)) || !beginsMonth(next) || now.Before(next) {
 		return nil
 	}
-	detail := fmt.Sprintf("it's exclusive, so the month's last day is left out; for the whole month, write %s", next.Format(time.DateOnly))
-	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: until.In(zone).Format(time.DateOnly), Detail: detail}}
+	detail := fmt.Sprintf("it's exclusive, so the month's last day is left out; for the whole month, write %s, and otherwise %s",
+		next.Format(time.DateOnly), until.In(zone).Format(time.RFC3339))
+	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: written, Detail: detail}}
+}
+
+var bareDate = regexp.MustCompile(`^\d{4}[-/]\d\d[-/]\d\d$`)
+
+// CheckLastDay returns the warning of [LastDayWarnings] as an [*Error]. It's for totals, which don't show the missing day.
+func CheckLastDay(since, until time.Time, written string, zone *time.Location, now time.Time) error {
+	return firstAsError(LastDayWarnings(since, until, written, zone, now))
 }
 
 // WindowWarnings returns a warning if a new meter's window, such as 1m, was probably meant as months.

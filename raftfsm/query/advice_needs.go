@@ -32,6 +32,16 @@ func NeededFields(m *oncelog.Meter) (paths []string) {
 	return paths
 }
 
+// HasAlias reports whether a valid meter has another name for one of its amounts.
+func HasAlias(m *oncelog.Meter, amount string) bool {
+	wanted, _ := eval.ParseField(amount)
+	return slices.ContainsFunc(m.Aliases, func(text string) bool {
+		name, _, _ := strings.Cut(text, "=")
+		f, err := eval.ParseField(name)
+		return err == nil && f == wanted
+	})
+}
+
 // aliasNames returns the other name in each of a valid meter's aliases.
 func aliasNames(m *oncelog.Meter) (names []string) {
 	for _, text := range m.Aliases {

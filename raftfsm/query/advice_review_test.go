@@ -1,6 +1,7 @@
 package query_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -104,10 +105,10 @@ func ask(t *testing.T, l *memoryLog, parameters string, visible oncelog.TopicPat
 	err := query.CheckAggregate(a)
 	for name, at := range map[string]*time.Time{"since": &a.Since, "until": &a.Until} {
 		if err == nil && p.Has(name) {
-			*at, err = query.ParseTime(p.Get(name), must(query.LoadZone(a.Zone)), l.records[3].Timestamp)
+			*at, err = query.ParseBound(p.Get(name), must(query.LoadZone(a.Zone)), l.records[3].Timestamp)
 		}
 	}
-	if err != nil {
+	if err := cmp.Or(err, query.CheckSelection(nil, a.Since, a.Until)); err != nil {
 		return "refused: " + err.Error()
 	}
 	count := 0
@@ -200,11 +201,11 @@ func TestMistypedQueries(t *testing.T) {
 		{"by customer,status", "4, doubtful", "give each field separately"},
 		{"source gatewya", "0, not_found", `did you mean "gateway"?`},
 		// Times
-		{"since 2025-12-17 & until 2025-01-17", "0, empty_range", "earlier than since"},
+		{"since 2025-12-17 & until 2025-01-17", "refused", "earlier than since"},
 		{"since 2026-03-01 & until 2026-03-01", "0, empty_range", "write the next day"},
-		{"since 1h & until 7d", "0, empty_range", "swap them"},
+		{"since 1h & until 7d", "refused", "swap them"},
 		{"after 3 & before 2", "0, empty_range", "isn't above after"},
-		{"since 3600", "4, doubtful", "as in 3600s"},
+		{"since 3600", "refused", "as in 3600s"},
 		{"since 2026", "refused", "could be a date or a Unix time"},
 		{"since 03/01/2026", "refused", "write the year first"},
 		{"since 2026-02-30", "refused", "day out of range"},

@@ -1,6 +1,10 @@
 package query
 
-import "github.com/oncelog/oncelog/raftfsm/internal/eval"
+import (
+	"slices"
+
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+)
 
 // Canonical returns each condition in its usual spelling, so that "status == 500" and "status=500" are
 // equal. It leaves an invalid condition as it is.
@@ -13,6 +17,24 @@ func Canonical(where []string) []string {
 		}
 	}
 	return usual
+}
+
+// Literal puts quotes around each value or name that [CheckStrictly] would reject, which doesn't change what it selects.
+// Earlier versions saved such conditions without the quotes.
+func Literal(where []string) []string {
+	literal := slices.Clone(where)
+	for i, text := range where {
+		c, err := eval.ParseCondition(text)
+		if err != nil || eval.Doubt(text) == "" {
+			continue
+		}
+		quotedName := c
+		quotedName.QuotedName = true
+		c.Quoted = c.Quoted || eval.Doubt(quotedName.String()) != ""
+		c.QuotedName = c.QuotedName || eval.Doubt(c.String()) != ""
+		literal[i] = c.String()
+	}
+	return literal
 }
 
 // HasEmptyValue reports whether a condition compares a field with the empty text, with or without

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
 )
 
-// ParseTime parses the value of since or until: a timestamp as [oncelog.ParseTimestamp] accepts it,
+// ParseTime parses a time that a person has written: a timestamp as [oncelog.ParseTimestamp] accepts it,
 // a month such as 2026-11, which means its start, a duration such as 1h or 7d, which means that long
 // before now, "now", or a period such as "today" or "last-month", which means its start. Periods and
 // timestamps without an offset are on the zone's clock, see [InZone]. The result is in UTC.
@@ -32,6 +33,19 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 		return now.Add(-d.Abs()).UTC(), nil
 	}
 	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h, 7d, today or this-month", err)
+}
+
+// ParseBound is like [ParseTime], but rejects a small number, which was meant as a duration. The number 0 is a common way to
+// say "always".
+func ParseBound(text string, zone *time.Location, now time.Time) (time.Time, error) {
+	at, err := ParseTime(text, zone, now)
+	if err != nil {
+		return at, err
+	}
+	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 && seconds < 1e7 {
+		return time.Time{}, fmt.Errorf("is a Unix time in 1970; for a time before now, add a unit, as in %ss", text)
+	}
+	return at, nil
 }
 
 // startOfPeriod returns the first day of the period with this name, as midnight on a clock in UTC.

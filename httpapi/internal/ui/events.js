@@ -13,7 +13,7 @@ import { calendar, several, whole } from './format.js';
 import { EventList } from './list.js';
 import { offerMeter } from './offer.js';
 import { allTime, openingSince } from './opening.js';
-import { measureOf, pin, selectionOf } from './query.js';
+import { measureOf, pin, selectionOf, whatIsLeft } from './query.js';
 import { may } from './session.js';
 import { defaultTop, moreGroups, rankingNote, showTable } from './table.js';
 import { Totals } from './totals.js';
@@ -232,7 +232,9 @@ function follow() {
 async function catchUp(signal) {
   const { totals, span, list, isEmptyLog } = answer, after = answer.selection.before - 1;
   const adds = totals.isAdditive && !answer.uncharted && !isEmptyLog;
-  const news = await get('aggregate', { ...adds ? totals.params : answer.selection, after, before: '' }, signal).catch((error) => {
+  const range = { after, before: '' };
+  const scan = adds ? totals.scan(range, signal) : get('aggregate', { ...answer.selection, ...range, ...whatIsLeft }, signal);
+  const news = await scan.catch((error) => {
     // A node that restarts or has no leader is back soon, and the next request misses nothing.
     if (signal.aborted || error.status < 500 && error.status !== 429) throw error;
   });
@@ -272,8 +274,9 @@ $('live').addEventListener('change', (e) => go({ live: e.target.checked ? 'on' :
 $('copy-events').addEventListener('click', (e) => copy(e.target, command('events', selectionOf(here()))));
 
 $('copy-totals').addEventListener('click', (e) => {
-  const { measure, by, window } = drawn;
-  copy(e.target, command('aggregate', { ...selectionOf(here()), ...measure.params, by, window }));
+  const { measure, by, window, leniency } = drawn;
+  const flag = leniency.skip_invalid ? ' --skip-invalid' : '';
+  copy(e.target, command('aggregate', { ...selectionOf(here()), ...measure.params, by, window }) + flag);
 });
 
 $('make-meter').addEventListener('click', (e) => offerMeter(e.target, drawn));

@@ -3,6 +3,7 @@
 import { get } from './api.js';
 import { add, isDecimal, subtract, withCommas } from './decimal.js';
 import { shorten } from './format.js';
+import { whatIsLeft } from './query.js';
 
 // Series has the values of one group: one for each window, by the window's start, and one for all
 // windows together. texts has the group's text in each field to group by, or null if its events lack the
@@ -31,6 +32,8 @@ export class Totals {
   rest = null;
   // starts has the start of each window with events, in order.
   starts = [];
+  // leniency has the parameter that makes a sum skip odd values, once the node has asked for it.
+  leniency = {};
 
   // measure is a result of measureOf. The totals of events need a pinned selection and at most one field
   // in by. Those of a meter need no selection, and may have a list of fields and no window.
@@ -41,7 +44,7 @@ export class Totals {
   // Counts and sums can be added up. A mean, a percentile or a number of distinct values can't.
   get isAdditive() { return ['count', 'sum'].includes(this.measure.kind); }
 
-  get params() { return { ...this.selection, ...this.measure.params, by: this.by, window: this.window }; }
+  get params() { return { ...this.selection, ...this.measure.params, by: this.by, window: this.window, ...this.leniency }; }
 
   get series() { return [...this.groups.values(), this.rest].filter(Boolean); }
 
@@ -80,19 +83,31 @@ export class Totals {
     for (const group of this.groups.values()) [group.total] = group.values.values();
   }
 
+  // scan requests the totals with some other parameters. A note counts the values that a sum skips. A node of the last
+  // release would reject skip_invalid, so only a request that has failed gets it.
+  async scan(changes, signal) {
+    try {
+      return await get('aggregate', { ...this.params, ...changes }, signal);
+    } catch (error) {
+      if (error.status !== 400 || !error.message.includes('skip_invalid=true')) throw error;
+      this.leniency = { skip_invalid: true };
+      return get('aggregate', { ...this.params, ...changes }, signal);
+    }
+  }
+
   // load has the node scan the selected events.
   async load(signal) {
-    const params = { ...this.params, top: this.by && this.top };
-    const response = await get('aggregate', params, signal);
+    const top = this.by && this.top;
+    const response = await this.scan({ top }, signal);
     const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups, missing_columns: missingColumns } = response;
     const mayLackRemoved = warnings.some(isAboutRetention);
     Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups, missingColumns });
     this.#setWarnings(warnings);
     if (this.isAdditive) {
       this.#addRows(rows);
-      if (otherGroups) this.#setRest(await get('aggregate', { ...this.params, by: '' }, signal));
+      if (otherGroups) this.#setRest(await this.scan({ by: '' }, signal));
     } else if (count) {
-      const overall = await get('aggregate', { ...params, window: '' }, signal);
+      const overall = await this.scan({ top, window: '', ...whatIsLeft }, signal);
       overall.rows.forEach((row) => this.#groupOf(row).total = this.#valueOf(row));
       rows.forEach((row) => this.#groupOf(row).values.set(row.window, this.#valueOf(row)));
     }

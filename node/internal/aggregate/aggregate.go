@@ -33,6 +33,9 @@ const slowEvents = 1_000_000
 
 // Runner runs aggregations. It's safe for concurrent use.
 type Runner struct {
+	// Clock returns the current time. Only replace it before the first call.
+	Clock func() time.Time
+
 	store     *store.Store
 	memory    *memory
 	container *machine.Container
@@ -46,6 +49,7 @@ type Runner struct {
 // NewRunner returns a runner for the events in a store.
 func NewRunner(s *store.Store) *Runner {
 	r := &Runner{
+		Clock:  time.Now,
 		store:  s,
 		memory: newMemory(memoryBytes, memoryPatience),
 		spare:  semaphore.NewWeighted(spareBytes),
@@ -71,7 +75,7 @@ func (r *Runner) WatchCPU(ctx context.Context) { r.cores.watchQuota(ctx, os.DirF
 // Skipped, OtherGroups, Removed, the warning about that and MissingColumns, and with the rows. The result counts toward
 // the memory limit until use returns. Run ignores a.Log and a.Expect.
 //
-// The error is that of use, an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups], an
+// The error is that of use, an [oncelog.ErrInvalidQuery], an [oncelog.ErrTrimmed], an [oncelog.ErrTooManyGroups], an
 // [oncelog.ErrQueueFull] if other aggregations hold the memory, an error of
 // [store.Store.NewParallelScan] or its workers, or the reason why ctx ended.
 func (r *Runner) Run(
@@ -96,8 +100,17 @@ func (r *Runner) Run(
 	if err != nil {
 		return err
 	}
+	// A chart shows where its events begin, and a total without a start asks for whatever is left.
+	if !a.Since.IsZero() && a.Window == "" && a.Whole == 0 {
+		if err := scan.CheckRemoved(ctx, j.pacer.run, r.Clock()); err != nil {
+			return err
+		}
+	}
 	totals, err := j.run(ctx, scan, int(min(scan.Parts(), uint64(workers))))
 	if err != nil {
+		return err
+	}
+	if err := result.CheckSums(); err != nil && !a.SkipInvalid {
 		return err
 	}
 	totals.Removed = scan.Removed

@@ -42,7 +42,7 @@ func (r *Runner) startsWithoutTurn(q *oncelog.Query) bool {
 }
 
 // Review returns what [query.Review] does. Its searches take turns with the aggregations.
-func (r *Runner) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
+func (r *Runner) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) query.Findings {
 	return query.Review(ctx, pacedLog{r.store, &pacer{cores: r.cores}}, a, visible)
 }
 

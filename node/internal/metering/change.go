@@ -22,7 +22,7 @@ func (s *Service) ChangeMeter(
 		return status, false, err
 	}
 	// Even a rejected entry stays in the Raft log, so only a valid change that has an effect is proposed.
-	hasEffect, err = checkChange(m, c)
+	hasEffect, err = s.checkChange(ctx, m, c)
 	if err != nil {
 		return status, false, err
 	}
@@ -40,7 +40,7 @@ func (s *Service) ChangeMeter(
 }
 
 // checkChange reports whether a change would have an effect, or why the meter can't get it.
-func checkChange(m *meter.State, c oncelog.MeterChange) (hasEffect bool, err error) {
+func (s *Service) checkChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (hasEffect bool, err error) {
 	changed, err := m.Changed(c, 0)
 	if err != nil || changed == m.Meter {
 		return false, err
@@ -51,6 +51,9 @@ func checkChange(m *meter.State, c oncelog.MeterChange) (hasEffect bool, err err
 		if !slices.Contains(accepted, doubt) {
 			return false, meter.Invalid(doubt.Parameter, doubt.Value, doubt.Detail)
 		}
+	}
+	if err := s.checkNewFields(ctx, &m.Meter.Meter, &changed.Meter); err != nil {
+		return false, err
 	}
 	return true, checkReady(m)
 }

@@ -60,7 +60,9 @@ func (n *timedNode) start() {
 		},
 		CatchUpFunc: func(context.Context) error { return nil },
 	}
-	n.Service = &Service{Store: n.Store, Node: n, Cluster: cluster, Clock: n.clock, AgreedTime: n.clock, Logger: slog.New(slog.DiscardHandler)}
+	n.Service = &Service{
+		Store: n.Store, Runner: n.Runner, Node: n, Cluster: cluster, Clock: n.clock, AgreedTime: n.clock, Logger: slog.New(slog.DiscardHandler),
+	}
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { n.advanceHorizons(ctx) })

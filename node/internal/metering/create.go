@@ -85,12 +85,17 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 	if err != nil {
 		return raftfsm.Operation{}, err
 	}
-	// A query with a doubtful condition only gets a warning. A meter would be wrong for its whole life.
 	if doubts := query.MeterDoubts(&m); len(doubts) > 0 {
 		return raftfsm.Operation{}, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
 	}
 	if err := s.Cluster.CatchUp(ctx); err != nil {
 		return raftfsm.Operation{}, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
+	}
+	// A service repeats its definition at each start, whatever has happened to the events.
+	if find(s.Store.Meters(), m.Name) == nil {
+		if err := s.checkNewFields(ctx, nil, &m); err != nil {
+			return raftfsm.Operation{}, err
+		}
 	}
 	if m.IsBalance() {
 		definition, err = s.defineBalance(m)
@@ -101,6 +106,16 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 		return raftfsm.Operation{}, err
 	}
 	return raftfsm.NewCreateMeter(definition), nil
+}
+
+// checkNewFields rejects a field that is probably misspelled, because a meter would be wrong for its whole life. from is nil
+// for a new meter.
+func (s *Service) checkNewFields(ctx context.Context, from, to *oncelog.Meter) error {
+	findings := s.Runner.Review(ctx, query.NewFieldsOf(from, to), nil)
+	if mistake, ok := errors.AsType[*query.Error](findings.Check()); ok {
+		return meter.Invalid(query.ParameterOf(to, mistake), mistake.Value, mistake.Detail)
+	}
+	return nil
 }
 
 func hasKeep(m *oncelog.Meter) bool { return m.Keep != "" && m.Keep != oncelog.KeepForever }

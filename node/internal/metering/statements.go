@@ -138,6 +138,9 @@ func selectAccounts(m *meter.State, where []string) (query.Selection, error) {
 	if err := checkReady(m); err != nil {
 		return query.Selection{}, err
 	}
+	if err := query.CheckStrictly(where); err != nil {
+		return query.Selection{}, err
+	}
 	return m.Plan.Select(&oncelog.MeterQuery{Where: where})
 }
 

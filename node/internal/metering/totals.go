@@ -44,6 +44,9 @@ func (s *Service) readMeter(
 	if err != nil {
 		return err
 	}
+	if err := query.CheckSelection(q.Where, q.Since, q.Until); err != nil {
+		return err
+	}
 	if err := checkUsage(m, &selection); err != nil {
 		return err
 	}
@@ -53,8 +56,7 @@ func (s *Service) readMeter(
 	selection.Now = now
 	selection.FillUntil(now)
 	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		t.Warnings = append(t.Warnings, query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})...)
-		t.Warnings = append(t.Warnings, query.UntilWarnings(q.Since, q.Until, m.Zone)...)
+		t.Warnings = append(t.Warnings, query.LastSecondWarnings(q.Since, q.Until, m.Zone)...)
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
 		}

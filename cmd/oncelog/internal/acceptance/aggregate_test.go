@@ -17,7 +17,7 @@ func TestAggregateAndFilters(t *testing.T) {
 	publish := func(timestamp, payload string) {
 		good(t, "", "publish", target, "--timeout=1m", "--topic=usage", "--timestamp", timestamp, payload)
 	}
-	tail := startCommand(t, "tail", target, "--after=0", "--where", "c=a,b", "--search", "LATE")
+	tail := startCommand(t, "tail", target, "--after=0", "--where", `c="a,b"`, "--search", "LATE")
 	publish("2026-10-25T00:30:00Z", `{"c":"a,b","t":1234567.5}`)
 	publish("2026-10-25T01:30:00Z", `{"c":"a,b","t":"-1000","note":"late"}`)
 	publish("2026-10-25T01:40:00Z", `{"c":"=x","t":"n/a"}`)
@@ -28,13 +28,13 @@ func TestAggregateAndFilters(t *testing.T) {
 2026-10-25 02:00 +02:00  a,b      1  1,234,567.5
 2026-10-25 02:00 +01:00  a,b      1       -1,000
 `, err: skipped + "--top ranks by the sum of t, and left out 1 group\n"},
-		do(t, "", "aggregate", target, "usage", "--sum=t", "--by=c", "--top=1", "--window=hour", "--zone=Europe/Berlin"))
+		do(t, "", "aggregate", target, "usage", "--sum=t", "--skip-invalid", "--by=c", "--top=1", "--window=hour", "--zone=Europe/Berlin"))
 	require.Equal(t, result{out: "c,count,min(t)\n'=x,1,\n\"a,b\",2,-1000\n", err: skipped}, do(t, "", "aggregate", target, "--min=t", "--by=c", "-o", "csv"))
 	var percentiles struct{ Permalink string }
 	require.NoError(t, json.Unmarshal([]byte(do(t, "", "aggregate", target, "--p50=t", "--p99=t", "--by=c", "-o", "json").out), &percentiles))
 	require.Equal(t, result{out: "c,count,p50(t),p99(t)\n'=x,1,,\n\"a,b\",2,-1000,1234567.5\n", err: skipped},
 		do(t, "", "aggregate", target, "--permalink", percentiles.Permalink, "-o", "csv"))
-	require.Equal(t, 2, strings.Count(good(t, "", "events", target, "--where=c=a,b", "-o", "json"), "\n"))
+	require.Equal(t, 2, strings.Count(good(t, "", "events", target, `--where=c="a,b"`, "-o", "json"), "\n"))
 	require.Equal(t, 1, strings.Count(good(t, "", "events", target, "--until=2026-10-25 03:00", "--where=t>0", "--zone=Europe/Berlin", "-o", "json"), "\n"))
 
 	require.Equal(t, `window                   count  max(t)
@@ -50,7 +50,7 @@ func TestAggregateAndFilters(t *testing.T) {
 	require.Equal(t, cli.ExitFailed, tooMany.status)
 	require.Contains(t, tooMany.err, "more than 1000000 rows")
 
-	invoice := good(t, "", "aggregate", target, "--where=c=a,b", "--sum=t", "--since=2026-10-25", "--zone=Asia/Tokyo", "-o", "json")
+	invoice := good(t, "", "aggregate", target, `--where=c="a,b"`, "--sum=t", "--since=2026-10-25", "--zone=Asia/Tokyo", "-o", "json")
 	var totals struct{ Permalink string }
 	require.NoError(t, json.Unmarshal([]byte(invoice), &totals))
 	publish("2026-10-25T00:00:00Z", `{"c":"a,b","t":1}`)

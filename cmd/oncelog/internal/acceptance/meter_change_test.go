@@ -86,7 +86,7 @@ the meter wallet is protected against removal
 	created = run(cli.ExitGood, "meter create small -t usage --sum usd --alias usd=cost --where cost<9")
 	require.Contains(t, created.err, `"cost<9" ignores aliases, so an event with only usd can be free`)
 
-	// Neither a busy topic nor an earlier typo hides the next one.
+	// A busy topic hides no typo.
 	run(cli.ExitGood, "load --events 16000")
 	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, "check the spelling")
 	for _, typo := range []string{"stauts<400", "stauts<300 --dry-run"} {

@@ -19,23 +19,25 @@ func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
 	good(t, "", "publish", "--targets="+address, "--topic=usage", `{"customer":"acme","tags":["eu","trial"]}`)
 	good(t, "", "publish", "--targets="+address, "--topic=usage", `{"customer":"globex","tags":["eu"],"secret":1}`)
 
-	for selection, want := range map[string]string{
-		"--where customer!='acme'":              `--where "customer!='acme'": the quotes are part of the value`,
-		"--where custmer!=acme":                 `no event has the field "custmer"; did you mean "customer"?`,
-		"--where client!=acme":                  `--where "client!=acme": no event has the field "client"`,
-		"--where tags!=trial":                   "write tags[]!=trial",
-		"--topic usgae":                         `topic "usgae": there is no such topic; did you mean "usage"?`,
-		"--since 2025-12-17 --until 2025-01-17": `--until "2025-01-17T00:00:00Z": it's earlier than since`,
+	for selection, c := range map[string]struct {
+		status int
+		says   string
+	}{
+		"--where customer!='acme'":              {cli.ExitUsage, `--where "customer!='acme'": the quotes are part of the value`},
+		"--where custmer!=acme":                 {cli.ExitFailed, `no event has the field "custmer"; did you mean "customer"?`},
+		"--where client!=acme":                  {cli.ExitGood, `warning: --where "client!=acme": no event has the field "client"`},
+		"--where tags!=trial":                   {cli.ExitFailed, "write tags[]!=trial"},
+		"--topic usgae":                         {cli.ExitGood, `warning: topic "usgae": there is no such topic; did you mean "usage"?`},
+		"--since 2025-12-17 --until 2025-01-17": {cli.ExitUsage, `--until "2025-01-17T00:00:00Z": it's earlier than since`},
 	} {
 		for _, command := range []string{"aggregate -o json ", "events -o json "} {
 			r := typed(command + selection)
-			require.Equal(t, cli.ExitGood, r.status, selection)
-			require.Contains(t, r.err, want, selection)
-			require.Regexp(t, `^warning: .*\n$`, r.err, selection)
+			require.Equal(t, c.status, r.status, selection)
+			require.Equal(t, 1, strings.Count(r.err, c.says), "%s: %s", selection, r.err)
 		}
 		r := typed("erase --yes " + selection)
 		require.Equal(t, cli.ExitUsage, r.status, selection)
-		require.Contains(t, r.err, want, selection)
+		require.Contains(t, r.err, c.says, selection)
 		require.Contains(t, r.err, "nothing was erased", selection)
 	}
 	require.Equal(t, result{out: "count\n2\n"}, typed("aggregate usage -o csv --where tags[]=eu"))
@@ -52,7 +54,7 @@ func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
 	require.Equal(t, "erased 0 events\n", typed("erase --yes --where tags[]!=trial --where secret").out)
 }
 
-func TestAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
+func TestAListOfAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
 	t.Parallel()
 	address, _ := startNode(t)
 	warnings := func(line string) int {
@@ -61,20 +63,17 @@ func TestAMonthWithoutItsLastDayGetsAWarning(t *testing.T) {
 		return strings.Count(r.err, "write 2026-11-01")
 	}
 	warnings("publish -t a {} --timestamp 2026-10-05")
-	warnings("meter create daily -t a --window day --zone Europe/Berlin")
 	const short = " --since 2026-10-01 --until 2026-10-31"
-	for _, read := range []string{"events", "aggregate", "aggregate --zone Asia/Tokyo", "meter show daily"} {
+	for _, read := range []string{"events", "events --zone Asia/Tokyo"} {
 		assert.Equal(t, 1, warnings(read+short), read)
 		assert.Zero(t, warnings(read+" --since 2026-10-01 --until 2026-11-01"), read)
 		assert.Zero(t, warnings(read+" --since 2026-10-02 --until 2026-10-31"), read)
 	}
-	for _, path := range []string{"/events", "/aggregate"} {
-		res, err := http.Get(address + path + "?since=2026-10-01&until=2026-10-31&zone=Asia/Tokyo")
-		require.NoError(t, err)
-		response, err := httputil.DumpResponse(res, true)
-		require.NoError(t, err)
-		assert.Contains(t, string(response), "write 2026-11-01", path)
-	}
+	res, err := http.Get(address + "/events?since=2026-10-01&until=2026-10-31&zone=Asia/Tokyo")
+	require.NoError(t, err)
+	response, err := httputil.DumpResponse(res, true)
+	require.NoError(t, err)
+	assert.Contains(t, string(response), "write 2026-11-01")
 	files := t.TempDir()
 	assert.Equal(t, 1, warnings("export --dir "+files+short))
 

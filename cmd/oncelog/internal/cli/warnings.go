@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -34,7 +35,9 @@ func (s *Selection) StartWarning(ctx context.Context, c *console.Console) contex
 
 // WarnOfUntil warns if the range lacks its last day or second. StartWarning leaves that out, because it would stop an erasure.
 func (s *Selection) WarnOfUntil() {
-	s.Warner.Warn(query.UntilWarnings(s.Query.Since, s.Query.Until, s.Zone)...)
+	zone, _ := query.LoadZone(s.Zone) // Complete has checked it
+	s.Warner.Warn(query.LastDayWarnings(s.Query.Since, s.Query.Until, s.Until, zone, time.Now())...)
+	s.Warner.Warn(query.LastSecondWarnings(s.Query.Since, s.Query.Until, s.Zone)...)
 }
 
 // Doubts returns the warnings about the selection that need no node.

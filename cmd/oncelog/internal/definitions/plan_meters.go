@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -101,25 +102,37 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.add(m.table, step)
 }
 
-// tryMeters warns of the fields of new and changed meters that no recent event has, because wrong totals can't be corrected later.
+// tryMeters compares the fields of new and changed meters with recent events, because wrong totals can't be corrected later.
 func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
 	for _, m := range p.file.meters {
-		for _, w := range p.tryMeter(ctx, log, m.want) {
+		warnings, err := p.tryMeter(ctx, log, m.want)
+		// After any other error, the step itself still gets the node's verdict.
+		if errors.Is(err, oncelog.ErrInvalidQuery) {
+			p.Problems = append(p.Problems, m.blame(err)...)
+		}
+		for _, w := range warnings {
 			p.warn(m.table, w.Parameter, "%s", w)
 		}
 	}
 }
 
-func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) []oncelog.Warning {
+func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) ([]oncelog.Warning, error) {
 	has := p.state.meter(want.Name)
 	if has == nil {
-		return slices.Concat(query.WindowWarnings(&want), preview.Meter(ctx, log, &want, p.state.stats.Unique), preview.Refunds(ctx, log, &want))
+		if err := preview.CheckFields(ctx, log, nil, &want); err != nil {
+			return nil, err
+		}
+		warnings := preview.Meter(ctx, log, &want, p.state.stats.Unique)
+		return slices.Concat(query.WindowWarnings(&want), warnings, preview.Refunds(ctx, log, &want)), nil
 	}
 	want = revised(has.Meter, want)
 	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {
-		return nil
+		return nil, nil
 	}
-	return preview.Change(ctx, log, &has.Meter, &want, p.state.stats.Unique)
+	if err := preview.CheckFields(ctx, log, &has.Meter, &want); err != nil {
+		return nil, err
+	}
+	return preview.Change(ctx, log, &has.Meter, &want, p.state.stats.Unique), nil
 }
 
 // plannedMeters returns the meters that exist after the steps so far, with the topics that they have then.

@@ -1,9 +1,12 @@
 package export
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 )
 
@@ -22,6 +25,24 @@ func (e *exporter) checkColumns(newest *File) error {
 	}
 	return fmt.Errorf("a run can't remove, change or reorder the columns of earlier files; "+
 		"repeat them, and add new ones at the end\n  recorded: %s\n  given:    %s", columnFlags(recorded), columnFlags(e.Columns))
+}
+
+// checkNewColumns returns an error if the field of a new column is probably misspelled. The column would stay NULL, and
+// no later run may change it.
+func (e *exporter) checkNewColumns(ctx context.Context) error {
+	selected := e.Selection.query()
+	// This scans nothing, and the node still compares the field with its newest events.
+	nothing := oncelog.Query{Topics: selected.Topics, Allowed: selected.Allowed, Before: 1}
+	for _, c := range e.Columns[len(e.state.File.Columns):] {
+		_, err := e.log.Aggregate(ctx, oncelog.Aggregation{Query: nothing, By: []string{c.Field}}, oncelog.Linearizable)
+		if errors.Is(err, oncelog.ErrInvalidQuery) {
+			return fmt.Errorf("--column %s: %s", c.String(), strings.TrimPrefix(err.Error(), fmt.Sprintf("by %q: ", c.Field)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func columnFlags(columns []parquetfile.Column) string {

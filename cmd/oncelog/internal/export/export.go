@@ -203,6 +203,9 @@ func (e *exporter) start(ctx context.Context) (end uint64, err error) {
 	if err := e.prepare(ctx); err != nil {
 		return 0, err
 	}
+	if err := e.checkNewColumns(ctx); err != nil {
+		return 0, err
+	}
 	newest, err := e.followLog(ctx)
 	if err != nil {
 		return 0, err

@@ -42,7 +42,7 @@ func (s *Selection) Flags() (words []string) {
 	add("topic", topics[0] != "*", flagtype.Join(topics...))
 	add("event-id", s.EventID != "", s.EventID)
 	add("source", s.Source != "", s.Source)
-	add("where", true, query.Canonical(s.Where)...)
+	add("where", true, query.Canonical(query.Literal(s.Where))...)
 	add("search", true, s.Search...)
 	add("after", s.After > 0, after.String())
 	add("before", s.Before > 0, strconv.FormatUint(s.Before, 10))
@@ -77,7 +77,7 @@ func includes(patterns oncelog.TopicPatterns, other string) bool {
 // query returns the query for the selected events at any position.
 func (s *Selection) query() oncelog.Query {
 	q := oncelog.Query{
-		EventID: s.EventID, Source: s.Source, Where: s.Where, Search: s.Search, Since: s.Since, Until: s.Until,
+		EventID: s.EventID, Source: s.Source, Where: query.Literal(s.Where), Search: s.Search, Since: s.Since, Until: s.Until,
 	}
 	if slices.ContainsFunc(s.Topics, func(topic string) bool { return strings.HasSuffix(topic, "*") }) {
 		q.Allowed = s.Topics

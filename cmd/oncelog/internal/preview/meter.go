@@ -3,17 +3,28 @@ package preview
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // maxTopics is how many of a meter's topics are examined one by one. A prefix can select thousands.
 const maxTopics = 50
 
-// Meter returns the warnings that a query for a meter's newest events gets, such as for a misspelled field. They must not
+// CheckFields returns an [oncelog.ErrInvalidQuery] if a node would reject a meter because of a misspelled field. from is nil
+// for a new meter.
+func CheckFields(ctx context.Context, log *client.Client, from, to *oncelog.Meter) error {
+	a := query.NewFieldsOf(from, to)
+	a.Before = 1 // This scans nothing, and the node still compares the fields with its newest events.
+	_, err := log.Aggregate(ctx, a, oncelog.Linearizable)
+	return err
+}
+
+// Meter returns the warnings that a query for a meter's newest events gets, such as for a field that none has. They must not
 // prevent the meter, because its events may not have arrived yet. newest is the log's last position.
 func Meter(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) (warnings []oncelog.Warning) {
 	if totals, err := scanNewest(ctx, log, m, newest); err == nil && totals.Count > 0 { // without events, every name is unknown
@@ -114,11 +125,28 @@ func scanNewest(ctx context.Context, log *client.Client, m *oncelog.Meter, newes
 	a := m.AggregationFor(&oncelog.MeterQuery{Also: true})
 	a.Allowed = m.Topics
 	a.After = max(newest, sample) - sample
-	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
+	totals, err := scanAnyway(ctx, log, a)
 	totals.Warnings = slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool {
 		// A scan ignores aliases, so it misses an amount that has been renamed.
-		hasAlias := slices.ContainsFunc(m.Aliases, func(alias string) bool { return strings.HasPrefix(alias, w.Value+"=") })
-		return w.Code == oncelog.WarnRemoved || hasAlias && w.Parameter != "where"
+		return w.Code == oncelog.WarnRemoved || w.Parameter != "where" && query.HasAlias(m, w.Value)
 	})
 	return totals, err
+}
+
+// scanAnyway returns totals and their warnings even if a node rejects the scan at first. A meter skips an odd amount, and a
+// field that is only wrong in one of its topics doesn't prevent it.
+func scanAnyway(ctx context.Context, log *client.Client, a oncelog.Aggregation) (oncelog.Totals, error) {
+	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
+	if !errors.Is(err, oncelog.ErrInvalidQuery) {
+		return totals, err
+	}
+	// A total that continues an earlier one only gets warnings about its fields.
+	start, err := log.Aggregate(ctx, oncelog.Aggregation{Query: oncelog.Query{After: oncelog.Newest}}, oncelog.Stale)
+	if err != nil {
+		return totals, err
+	}
+	a.Log = start.Log
+	a.Before = start.Through + 1
+	a.SkipInvalid = true // Only now, because a node of the last release rejects the parameter.
+	return log.Aggregate(ctx, a, oncelog.Stale)
 }

@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -251,9 +252,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 			}
 			return out.AddRecord(r)
 		})
-		if err == nil {
-			err = o.CheckWarnings()
-		}
+		err = cmp.Or(o.Explain(err), o.CheckWarnings())
 		// Whoever erases a refused event by its key wants its payload gone.
 		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
 		o.erasure.Refused = o.erasure.Refused || slices.ContainsFunc(o.Warner.Printed, isRefusal)

@@ -2,6 +2,7 @@ package erase
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,6 +76,9 @@ func (s *Selection) Complete(args []string, changed func(string) bool) error {
 	if err := s.Selection.Complete(); err != nil {
 		return err
 	}
+	if err := s.CheckMeaning(); err != nil {
+		return s.Explain(err)
+	}
 	if doubts := s.Doubts(); len(doubts) > 0 {
 		return cli.Usagef("nothing was %s: %s", cmp.Or(s.Verb, "erased"), cli.WarningText(doubts[0]))
 	}
@@ -84,6 +88,14 @@ func (s *Selection) Complete(args []string, changed func(string) bool) error {
 		return cli.Usagef("give either positions or selectors such as --topic, not both")
 	}
 	return nil
+}
+
+// Explain turns a mistake in the selection into a usage error. It returns any other error as it is.
+func (s *Selection) Explain(err error) error {
+	if errors.Is(err, oncelog.ErrInvalidQuery) {
+		return cli.Usagef("nothing was %s: %w", cmp.Or(s.Verb, "erased"), err)
+	}
+	return err
 }
 
 // addPositions adds a position such as 32, or a range such as 32-34.

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,7 +121,7 @@ func (o *exportOptions) complete() (export.Selection, error) {
 	if err := o.completeFormat(); err != nil {
 		return export.Selection{}, err
 	}
-	if err := o.Selection.Complete(); err != nil {
+	if err := cmp.Or(o.Selection.Complete(), o.CheckMeaning()); err != nil {
 		return export.Selection{}, err
 	}
 	q := &o.Query

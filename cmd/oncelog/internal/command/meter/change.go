@@ -101,6 +101,13 @@ func (o *changeOptions) try(
 		return withChangeFlags(err)
 	}
 	if revised != nil {
+		err := preview.CheckFields(ctx, log, &old.Meter, revised)
+		if errors.Is(err, oncelog.ErrInvalidQuery) {
+			return cli.FlagFault(err)
+		}
+		if err != nil {
+			return err
+		}
 		warnOfRevision(ctx, c, log, &old.Meter, revised)
 	}
 	switch differs := revised != nil || change.Protected != nil && o.protect != old.Protected; {

@@ -164,6 +164,9 @@ func (o *meterShowOptions) parseTimes(zoneName string) error {
 			return err
 		}
 	}
+	if err := query.CheckLastDay(o.query.Since, o.query.Until, o.until, zone, time.Now()); err != nil {
+		return cli.FlagFault(err)
+	}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -45,9 +46,9 @@ func NewAggregateCommand(c *console.Console) *cobra.Command {
 		Long: `Count events and sum their fields, by group and by time.
 
 Each event counts once, however often it was published, and sums are exact.
-If a total leaves anything out, or the question looks like a mistake, a note
-on standard error says so. After a slow total, another note names the fields to
-add to the nodes' setting "columns".
+The command fails if a total would be wrong, as with a misspelled field. If a
+total leaves anything out, a note on standard error says so. After a slow total,
+another note names the fields to add to the nodes' setting "columns".
 
 A field is topic, source, event_id, a field of the payload such as tokens or
 user.country, or a JSON pointer such as /payload/items/0/sku.
@@ -103,13 +104,14 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.emptyUntil, "empty-until", "", "")
 	flags.Lookup("empty-until").Hidden = true // for permalinks
 	flags.IntVar(&o.aggregation.Top, "top", 0, "only this many groups, with the greatest first --sum, or else count")
+	flags.BoolVar(&o.aggregation.SkipInvalid, "skip-invalid", false, "let --sum skip values that aren't numbers, instead of failing")
 	flags.Uint64Var(&o.expect, "expect", 0, "fail unless exactly this many events match")
 	flags.StringVar(&o.permalink, "permalink", "", "repeat the aggregation that returned this permalink")
 	cli.ConsistencyVar(flags, &o.consistency)
 	// These flags mean a little more here than for reading events.
 	flags.Lookup("zone").Usage = "time zone for --window, and for times without an offset, " +
 		"such as Europe/Berlin (default UTC)"
-	flags.Lookup(cli.WholeFlag).Usage = "fail if retention removed events of the topics at this position or later"
+	flags.Lookup(cli.WholeFlag).Usage = "use what retention has left, but fail if it removed events of the topics at this position or later"
 	flags.Lookup("timeout").Usage = "how long to wait for a node that shows no sign of life"
 }
 
@@ -141,7 +143,13 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) (err error) {
 	if err := query.CheckAggregate(*a); err != nil {
 		return cli.FlagFault(err)
 	}
-	return nil
+	if err := query.CheckLastDay(a.Since, a.Until, o.Until, zone, time.Now()); err != nil {
+		return cli.FlagFault(err)
+	}
+	if o.permalink != "" { // It must keep returning its rows.
+		return nil
+	}
+	return o.CheckMeaning()
 }
 
 // permalinkParameters are the parameters that a permalink can have. It must not set other flags, such

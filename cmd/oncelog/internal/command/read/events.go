@@ -33,7 +33,10 @@ func (o *readOptions) complete() error {
 	if o.newest < 0 {
 		return cli.Usagef("--newest %d: must be 0 or more", o.newest)
 	}
-	return o.Selection.Complete()
+	if err := o.Selection.Complete(); err != nil {
+		return err
+	}
+	return o.CheckMeaning()
 }
 
 // eventsOptions are the flags of events.

@@ -22,7 +22,7 @@ func (o *command) selectEvents(ctx context.Context) (events []*event, err error)
 	c, told := o.console, time.Now()
 	for r, err := range o.WhileSearching(c, o.log.Events(o.StartWarning(ctx, c), o.Query, oncelog.Linearizable)) {
 		if err != nil {
-			return nil, err
+			return nil, o.Explain(err)
 		}
 		// Without the copies, the keys would keep the decoder's buffers alive, with all payloads.
 		key := oncelog.Key{Topic: strings.Clone(r.Topic), EventID: strings.Clone(r.EventID)}

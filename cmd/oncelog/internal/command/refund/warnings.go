@@ -2,6 +2,7 @@ package refund
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,17 +22,19 @@ func (o *command) warn(format string, args ...any) {
 	o.console.Say("%s", o.console.Wrap("warning: "+fmt.Sprintf(format, args...)))
 }
 
-// warnOfRemoved warns if retention may have removed some of the charges. Only totals have that warning.
+// warnOfRemoved warns if retention may have removed some of the charges. Only totals report that.
 func (o *command) warnOfRemoved(ctx context.Context) error {
 	q := o.Query
 	q.Where = nil
 	q.Search = nil
 	totals, err := o.log.Aggregate(ctx, oncelog.Aggregation{Query: q}, oncelog.Linearizable)
-	if slices.ContainsFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRemoved }) {
-		o.warn("retention may have removed some of these charges; " +
-			"before you grant credit for one, check with --event-id that it isn't already refunded")
+	isAboutRetention := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRemoved }
+	if !errors.Is(err, oncelog.ErrTrimmed) && !slices.ContainsFunc(totals.Warnings, isAboutRetention) {
+		return err
 	}
-	return err
+	o.warn("retention may have removed some of these charges; " +
+		"before you grant credit for one, check with --event-id that it isn't already refunded")
+	return nil
 }
 
 // warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.

@@ -1,0 +1,222 @@
+package acceptance
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+)
+
+// newReader returns a user whose node has three events of usage.
+func newReader(t *testing.T) apiUser {
+	t.Helper()
+	u := newAPIUser(t)
+	for i, customer := range []string{"acme", "test", "a,b"} {
+		u.publish(200, "usage", fmt.Sprint(i), `{"customer":"`+customer+`","status":200,"tokens":5,"tags":["eu"]}`)
+	}
+	return u
+}
+
+func (u apiUser) get(status int, path string, headers ...string) string {
+	u.t.Helper()
+	return u.send(status, "GET "+path, "", headers...)
+}
+
+func whereParameter(condition string) string { return "where=" + url.QueryEscape(condition) }
+
+// pinned returns the parameters that make a total of the first events a permalink.
+func (u apiUser) pinned(events, expected int) string {
+	u.t.Helper()
+	var totals struct{ Log string }
+	require.NoError(u.t, json.Unmarshal([]byte(u.get(200, "/aggregate")), &totals))
+	return fmt.Sprintf("&log=%s&before=%d&expect=%d", totals.Log, events+1, expected)
+}
+
+const liveStream = "Accept: text/event-stream"
+
+func TestAConditionFromAnotherLanguageIsRejected(t *testing.T) {
+	t.Parallel()
+	u := newReader(t)
+	u.run(createWalletWithRefunds, cli.ExitGood)
+	for _, selection := range []string{
+		whereParameter("customer!='test'"), whereParameter("a=1 AND b=2"), whereParameter("customer=a,b"), "where=ms<10&where=ms>500",
+		"since=3600", "since=2025-10-02&until=2025-10-01", "topic=usag*", "topic=usag%25",
+	} {
+		u.get(400, "/events?"+selection)
+		u.get(400, "/events?"+selection, liveStream)
+		u.get(400, "/aggregate?"+selection)
+	}
+	for _, read := range []string{"totals", "statement", "history"} {
+		assert.Contains(t, u.get(400, "/meters/wallet/"+read+"?"+whereParameter("customer='acme'")), "the quotes are part of the value")
+		u.get(200, "/meters/wallet/"+read+"?"+whereParameter(`customer="'acme'"`))
+	}
+	u.run("events --where customer!='test'", cli.ExitUsage, `write customer!="test"`)
+	u.run("aggregate --since 3600", cli.ExitUsage, "3600s")
+
+	u.publish(200, "a*", "1", "{}")
+	for selection, count := range map[string]int{
+		whereParameter(`customer="a,b"`): 1, "where=customer=nobody": 0, "topic=a*": 1, "topic=usgae": 0, "topic=10%25": 0, "topics=usag*": 3,
+		"since=0": 4, "since=1970-01-01T01:00:00Z": 4, "since=2025-10-01&until=2025-10-01": 0, "zone=EST": 4,
+	} {
+		assert.Equal(t, count, strings.Count(u.get(200, "/events?"+selection), `"event_id"`), selection)
+		assert.Contains(t, u.get(200, "/aggregate?"+selection), fmt.Sprintf(`"count":%d,`, count), selection)
+	}
+	u.get(200, "/aggregate?"+whereParameter("customer!='test'")+u.pinned(3, 3))
+	u.run("aggregate --permalink ?"+whereParameter("customer!='test'")+u.pinned(3, 3), cli.ExitGood)
+	u.get(200, "/events?since=now&until=2025-11-01", liveStream, "Last-Event-ID: 1")
+}
+
+func TestAMisspelledFieldGetsNoTotal(t *testing.T) {
+	t.Parallel()
+	u := newReader(t)
+	for _, mistake := range []string{"sum=tokns", "by=custmer", "max=$.tokens", "where=staus=200", "where=staus!=500", "where=tags=eu"} {
+		u.get(400, "/aggregate?"+mistake)
+		assert.Contains(t, u.get(200, "/aggregate?after=1&"+mistake), `"doubtful"`, "a read that continues only gets a warning")
+	}
+	u.run("aggregate --sum tokns", cli.ExitFailed, `did you mean "tokens"?`, "/payload/tokns")
+	for _, condition := range []string{"staus!=500", "!staus", "tags!=eu"} {
+		list := "/events?" + whereParameter(condition)
+		u.get(400, list)
+		u.get(400, list, liveStream)
+		u.get(200, list+"&after=1")
+		u.get(200, list, liveStream, "Last-Event-ID: 1")
+	}
+	for _, right := range []string{
+		"/aggregate?sum=/payload/tokns", "/aggregate?" + whereParameter(`"staus"!=500`), "/aggregate?sum=weight&where=!error",
+		"/aggregate?sum=tokens&where=customer=Acme", "/aggregate?topic=new&sum=tokns", "/aggregate?sum=tokns" + u.pinned(3, 3),
+		"/events?where=staus=500", "/events?where=!flags[]",
+	} {
+		u.get(200, right)
+	}
+	u.publish(200, "usage", "odd", `{"customer":["acme"]}`)
+	assert.Contains(t, u.get(200, "/aggregate?where=customer=acme"), `"count":1,`, "one stray list blocks no total")
+}
+
+func TestAMisspelledFieldGetsNoMeter(t *testing.T) {
+	t.Parallel()
+	u := newAPIUser(t)
+	const early = "meter create early -t usage --sum tokns"
+	u.run(early, cli.ExitGood)
+	u.run("meter create wallet -t usage --sum tokens --by customer --grants grant --where !staus", cli.ExitGood)
+	u.publish(200, "usage", "1", `{"customer":"acme","status":200,"tokens":5}`)
+	u.run(early, cli.ExitGood)
+	for _, mistake := range []string{"--sum tokns", "--by custmer", "--max tokns", "--where staus<400"} {
+		u.run("meter create new -t usage "+mistake, cli.ExitFailed, "did you mean")
+	}
+	u.send(422, "PUT /meters/new", `{"topics":["usage"],"sum":"tokns"}`)
+	u.send(422, "PATCH /meters/wallet", `{"where":["!staus","staus<400"]}`)
+	u.run("meter change wallet --where !staus --where staus<400 --dry-run", cli.ExitUsage, `did you mean "status"?`)
+	u.run("meter change wallet --where !staus --where status<400", cli.ExitGood)
+	u.run("meter create pointer -t usage --sum /payload/tokns --by region", cli.ExitGood)
+	u.run("meter create renamed -t usage --sum token --alias token=tokens", cli.ExitGood)
+
+	file := filepath.Join(t.TempDir(), "oncelog.toml")
+	require.NoError(t, os.WriteFile(file, []byte("[meter.a]\ntopic = [\"usage\"]\n[meter.b]\ntopic = [\"usage\"]\nsum = \"tokns\"\n"), 0o600))
+	u.run("apply "+file, cli.ExitFailed, `did you mean "tokens"?`)
+	u.get(404, "/meters/a")
+}
+
+func TestAMisspelledFieldGetsNoColumn(t *testing.T) {
+	t.Parallel()
+	u := newReader(t)
+	dir := t.TempDir()
+	export := "export --format parquet -t usage --dir " + dir
+	u.run(export+" --column tokns:decimal", cli.ExitFailed, `did you mean "tokens"?`)
+	files, err := filepath.Glob(filepath.Join(dir, "*", "*.parquet"))
+	require.NoError(t, err)
+	require.Empty(t, files)
+	u.run(export+" --column tokens:decimal --column weights", cli.ExitGood, "Exported 3 events")
+	u.publish(200, "usage", "next", `{"tokens":1,"weight":2}`)
+	u.run(export+" --column tokens:decimal --column weights", cli.ExitGood, "Exported 1 event")
+}
+
+func TestAnExportContinuesWithItsConditionInQuotes(t *testing.T) {
+	t.Parallel()
+	u := newReader(t)
+	dir := t.TempDir()
+	export := "export --dir " + dir + ` --where customer="a,b"`
+	u.run(export, cli.ExitGood, "Exported 1 event")
+	// Earlier versions accepted and recorded the condition without its quotes.
+	file := filepath.Join(dir, ".oncelog-export.state")
+	state, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Contains(t, string(state), `\"a,b\"`)
+	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(state), `\"a,b\"`, "a,b", 1)), 0o600))
+	u.publish(200, "usage", "next", `{"customer":"a,b"}`)
+	u.run(export, cli.ExitGood, "Exported 1 event")
+}
+
+func TestASumLeavesOutNoAmount(t *testing.T) {
+	t.Parallel()
+	u := newAPIUser(t)
+	for i, price := range []string{`10`, `"0.50"`, `null`, `""`, `"12,50"`, `"$3"`} {
+		u.publish(200, "order", fmt.Sprint(i+1), `{"price":`+price+`}`)
+	}
+	u.publish(200, "order", "7", `{}`)
+	for _, format := range []string{"json", "csv"} {
+		problem := u.get(400, "/aggregate?sum=price&format="+format)
+		assert.Contains(t, problem, "2 selected events, first at position 5")
+		assert.NotContains(t, problem, "12,50")
+	}
+	u.run("aggregate --sum price", cli.ExitFailed, "--skip-invalid")
+	assert.Contains(t, u.get(200, "/aggregate?sum=price&where=event_id!=5&where=event_id!=6"), `"price":"10.5"`)
+	assert.Contains(t, u.get(200, "/aggregate?sum=price"+u.pinned(7, 7)), `"price":"10.5"`)
+	u.get(200, "/aggregate?avg=price&max=price")
+	u.run("meter create orders -t order --sum price", cli.ExitGood)
+
+	var totals struct{ Permalink string }
+	require.NoError(t, json.Unmarshal([]byte(u.get(200, "/aggregate?sum=price&skip_invalid=true")), &totals))
+	u.run("aggregate --permalink "+totals.Permalink, cli.ExitGood, "10.5")
+	u.run("aggregate --sum price --skip-invalid", cli.ExitGood, "10.5", "skipped 5 events")
+}
+
+func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
+	t.Parallel()
+	u := newAPIUser(t)
+	u.run(createWalletWithRefunds, cli.ExitGood)
+	for _, day := range []string{"2025-11-05", "2025-11-20", "2025-12-05"} {
+		u.run("publish -t usage --timestamp "+day+" "+acmeUsesOne, cli.ExitGood)
+	}
+	for _, day := range []string{"2099-01-01", "2025-12-06"} {
+		u.run("publish -t skewed --timestamp "+day+" {}", cli.ExitGood)
+	}
+	u.send(200, "PUT /retention", `{"topic":"usage","max_events":2}`)
+	u.send(200, "PUT /retention", `{"topic":"skewed","max_events":1}`)
+	await(t, cli.ExitGood, `"removed":2,`, "aggregate", "--json", "--targets", u.url)
+
+	const november = "/aggregate?topic=usage&sum=usd&since=2025-11-01&until=2025-12-01"
+	assert.Contains(t, u.get(410, november), `"first_id":2`)
+	u.run("aggregate usage --since 2025-11-01", cli.ExitFailed, "add --whole 2")
+	for _, path := range []string{november + "&whole=2", november + "&window=day", "/aggregate?topic=usage", "/aggregate?topic=skewed&since=2025-12-01"} {
+		assert.Contains(t, u.get(200, path), `"code":"removed"`, path)
+	}
+	assert.Contains(t, u.get(200, "/aggregate?topic=usage&since=2025-11-06"), `"warnings":[]`)
+	u.get(200, november+u.pinned(5, 1))
+	u.run("refund -t usage --since 2025-11-01 --yes", cli.ExitGood, "retention may have removed", "refunded 2 charges")
+}
+
+func TestATotalOfAMonthWithoutItsLastDayIsRejected(t *testing.T) {
+	t.Parallel()
+	u := newReader(t)
+	u.run("meter create daily -t usage --window day", cli.ExitGood)
+	for _, read := range []string{"/aggregate?zone=Asia/Tokyo&", "/meters/daily/totals?"} {
+		assert.Contains(t, u.get(400, read+"since=2025-10-01&until=2025-10-31"), "write 2025-11-01")
+	}
+	for _, read := range []string{"aggregate", "meter show daily"} {
+		u.run(read+" --since 2025-10-01 --until 2025-10-31", cli.ExitUsage, "write 2025-11-01")
+		for _, right := range []string{
+			" --since 2025-10-01 --until 2025-11-01", " --since 2025-10-01 --until 2025-10-31T00:00:00Z",
+			" --since 2025-10-02 --until 2025-10-31", " --since 2099-10-01 --until 2099-10-31",
+		} {
+			assert.NotContains(t, u.run(read+right, cli.ExitGood), "warning")
+		}
+	}
+}

@@ -264,7 +264,7 @@ func TestTheNodesDateEverythingByTheClock(t *testing.T) {
 	t.Parallel()
 	onTestClock(t, func(u user) {
 		u.do(`POST /test/clock {"to":"2030-03-01T01:00:00+01:00"}`, createWallet,
-			`POST /publish {"specversion":"1.0","id":"1","source":"test","type":"usage","data":{}}`,
+			`POST /publish {"specversion":"1.0","id":"1","source":"test","type":"login","data":{}}`,
 			`POST /v1/logs {"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"hello"}}]}]}]}`)
 		events := u.Events()
 		require.Len(u.t, events, 2)

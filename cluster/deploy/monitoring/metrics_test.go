@@ -52,6 +52,8 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "tokens", Topics: []string{"usage"}, Sum: "tokens", Grants: "grant"})
 	require.NoError(t, err)
+	_, err = c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"call"}, Sum: "tokens"})
+	require.NoError(t, err)
 	for _, n := range c.Nodes() {
 		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know both
 		require.NoError(t, err)
@@ -65,7 +67,7 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 		_, err = n.Client().Publish(t.Context(), conflict)
 		require.ErrorIs(t, err, oncelog.ErrConflict)
 		free := anEvent(n.Name())
-		free.Topic = "usage"
+		free.Topic = "call"
 		_, err = n.Client().Publish(t.Context(), free)
 		require.NoError(t, err)
 		unlimited := anEvent("unlimited")

@@ -191,7 +191,7 @@ func (p params) time(name string, zone *time.Location, now time.Time, dst *time.
 	if !given {
 		return nil
 	}
-	if *dst, err = query.ParseBound(plusOffset.ReplaceAllString(value, "$1+$2"), zone, now); err != nil {
+	if *dst, err = query.ParseTime(plusOffset.ReplaceAllString(value, "$1+$2"), zone, now); err != nil {
 		return badRequest("%s %q %v", name, value, err)
 	}
 	p.values.Set(name, dst.Format(time.RFC3339Nano))

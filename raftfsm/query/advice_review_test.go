@@ -105,7 +105,7 @@ func ask(t *testing.T, l *memoryLog, parameters string, visible oncelog.TopicPat
 	err := query.CheckAggregate(a)
 	for name, at := range map[string]*time.Time{"since": &a.Since, "until": &a.Until} {
 		if err == nil && p.Has(name) {
-			*at, err = query.ParseBound(p.Get(name), must(query.LoadZone(a.Zone)), l.records[3].Timestamp)
+			*at, err = query.ParseTime(p.Get(name), must(query.LoadZone(a.Zone)), l.records[3].Timestamp)
 		}
 	}
 	if err := cmp.Or(err, query.CheckSelection(nil, a.Since, a.Until)); err != nil {

@@ -23,6 +23,9 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 		return InZone(start, zone).UTC(), nil
 	}
 	at, hasOffset, err := oncelog.ParseWallClock(yearAndMonth.ReplaceAllString(text, "$0${1}01"))
+	if err == nil && isSmallNumber(text) {
+		return time.Time{}, fmt.Errorf("is a Unix time in 1970; for a time before now, add a unit, as in %ss", text)
+	}
 	if err == nil {
 		if !hasOffset {
 			at = InZone(at, zone).UTC()
@@ -35,17 +38,10 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h, 7d, today or this-month", err)
 }
 
-// ParseBound is like [ParseTime], but rejects a small number, which was meant as a duration. The number 0 is a common way to
-// say "always".
-func ParseBound(text string, zone *time.Location, now time.Time) (time.Time, error) {
-	at, err := ParseTime(text, zone, now)
-	if err != nil {
-		return at, err
-	}
-	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 && seconds < 1e7 {
-		return time.Time{}, fmt.Errorf("is a Unix time in 1970; for a time before now, add a unit, as in %ss", text)
-	}
-	return at, nil
+// isSmallNumber reports whether a Unix time was probably meant as a duration. The number 0 is a common way to say "always".
+func isSmallNumber(text string) bool {
+	seconds, err := strconv.ParseFloat(text, 64)
+	return err == nil && seconds > 0 && seconds < 1e7
 }
 
 // startOfPeriod returns the first day of the period with this name, as midnight on a clock in UTC.

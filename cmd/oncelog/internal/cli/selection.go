@@ -98,19 +98,13 @@ func (s *Selection) CheckMeaning() error {
 // a parameter, which is also the name of the flag.
 func FlagFault(err error) error { return Usagef("--%w", err) }
 
-// ParseTimeIn parses the value of a flag such as --since: a timestamp, or a duration before now. Without a value,
+// ParseTimeIn parses the value of a flag with a timestamp, or a duration before now. Without a value,
 // the time is zero.
 func ParseTimeIn(flag, text string, zone *time.Location) (time.Time, error) {
-	return parseWith(query.ParseBound, flag, text, zone)
-}
-
-func parseWith(
-	parse func(string, *time.Location, time.Time) (time.Time, error), flag, text string, zone *time.Location,
-) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	at, err := parse(text, zone, time.Now())
+	at, err := query.ParseTime(text, zone, time.Now())
 	if err != nil {
 		return at, Usagef("--%s %q: %w", flag, text, err)
 	}

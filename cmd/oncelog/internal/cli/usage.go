@@ -129,7 +129,7 @@ func FlagNames(flags *pflag.FlagSet, except ...string) (names []string) {
 // is set, the duration is after now. Without a value, the time is zero.
 func ParseTime(flag, text string, ahead bool) (time.Time, error) {
 	if text == "" || !ahead {
-		return parseWith(query.ParseTime, flag, text, time.UTC)
+		return ParseTimeIn(flag, text, time.UTC)
 	}
 	at, err := oncelog.ParseTimestamp(text)
 	if err == nil {

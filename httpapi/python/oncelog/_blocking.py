@@ -58,8 +58,8 @@ class Client:
     def publish_batch(self, events: Iterable[Mapping[str, Any]]) -> list[Receipt]:
         """Store events such as {"topic": "order", "payload": {"total": 5}}, in order.
 
-        Check the receipts: an invalid, refused or conflicting event raises nothing, and doesn't stop
-        the others. The timeout applies to each part of up to 1,000 events.
+        It sends all events, and then raises Invalid, OverLimit or Conflict for the first one that isn't stored.
+        That error has all `receipts`. The timeout applies to each part of up to 1,000 events.
         """
         return run(self._client.publish_batch(events))
 

@@ -2,17 +2,24 @@ from __future__ import annotations
 
 from datetime import datetime
 from decimal import Decimal
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._json import decimals, moment, moments
 
+if TYPE_CHECKING:
+    from ._events import Receipt
+
 
 class Error(Exception):
-    """The base of all errors of this package. `problem` is the node's error response, if there was one."""
+    """The base of all errors of this package. `problem` is the node's error response, if there was one.
+
+    If publish_batch has sent all its events, but one isn't stored, `receipts` has a receipt for each event.
+    """
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
         super().__init__(message)
         self.problem = problem or {}
+        self.receipts: list[Receipt] = []
 
 
 class OverLimit(Error):
@@ -108,3 +115,10 @@ def error_of(problem: dict[str, Any]) -> Error:
     kinds = dict(over_limit=OverLimit, stored=AlreadyStored, held=AlreadyHeld, cursor_ahead=CursorAhead,
                  trimmed=Trimmed, expired=Expired)
     return kinds.get(problem.get("code", ""), Invalid)(problem["detail"], problem)
+
+
+def refusal_of(result: dict[str, Any]) -> Error:
+    """Return the error for a refused event or hold in a batch."""
+    refused = "this event was refused earlier" if result.get("refused_earlier") else "refused"
+    detail = f"{refused} by the limit of {result.get('meter', 'a meter')}; to try again, use a new event_id"
+    return error_of({**result, "status": 402, "code": "over_limit", "detail": detail})

@@ -11,7 +11,7 @@ from typing import Any, Literal, TypedDict
 
 import httpx
 
-from ._errors import Conflict, Invalid, Unavailable
+from ._errors import Conflict, Error, Invalid, Unavailable, refusal_of
 from ._json import decimals, dumps, loads, moment, moments, plain
 from ._nodes import Nodes
 from ._queue import BATCH_BYTES, BATCH_EVENTS, Call
@@ -36,7 +36,7 @@ class Event(_Stored, total=False):
 
 @dataclass(frozen=True)
 class Receipt:
-    """What became of an event. `status` is "stored" or "duplicate", and in a batch also "refused" or "invalid"."""
+    """What became of an event. Only the receipts in a batch's error can be "refused" or "invalid"."""
 
     status: Literal["stored", "duplicate", "refused", "invalid"]
     event_id: str
@@ -83,40 +83,45 @@ def encode(value: object) -> bytes:
 async def publish(nodes: Nodes, event: dict[str, Any], body: bytes = b"", *, settles: bool = False) -> Receipt:
     call = Call(nodes, "POST", "/publish", body or encode(event), urgent=settles or bool(event.get("limits")))
     try:
-        receipt = _receipt(await call.join(), event)
+        result = await call.join()
     except Unavailable as error:
         sent = copy(event)
         error.event, error.events = sent, [sent]
         raise
-    if receipt.conflict:
-        raise Conflict(f"{event['event_id']!r} is already stored with another payload, at position {receipt.id}")
-    return receipt
+    if failure := _failure(result, event):
+        raise failure
+    return _receipt(result, event)
 
 
 async def publish_batch(nodes: Nodes, events: list[dict[str, Any]]) -> list[Receipt]:
-    receipts: dict[int, Receipt] = {}
+    results: dict[int, dict[str, Any]] = {}
     lines: dict[int, bytes] = {}
     for index, event in enumerate(events):
         try:
             lines[index] = encode(event) + b"\n"
         except Invalid as error:
-            receipts[index] = Receipt("invalid", event["event_id"], errors=[{"pointer": "", "detail": str(error)}])
+            results[index] = {"status": "invalid", "errors": [{"pointer": "", "detail": str(error)}]}
 
-    def read(response: httpx.Response) -> list[Receipt]:
+    def read(response: httpx.Response) -> list[dict[str, Any]]:
         # Even a 200 lacks results if the node failed halfway.
-        results = loads(b"[" + b",".join(response.content.splitlines()) + b"]")
-        if len(results) != len(part):
-            raise ValueError(f"{len(results)} results for {len(part)} events")
-        return [_receipt(result, events[index]) for index, result in zip(part, results)]
+        received = loads(b"[" + b",".join(response.content.splitlines()) + b"]")
+        if len(received) != len(part):
+            raise ValueError(f"{len(received)} results for {len(part)} events")
+        return [_checked(result) for result in received]
 
     try:
         for part in _parts(lines):
             call = Call(nodes, "POST", "/publish/batch", b"".join(lines[index] for index in part), lines=True)
-            receipts.update(zip(part, await call.run(read)))
+            results.update(zip(part, await call.run(read)))
     except Unavailable as error:
         error.events = events
         raise
-    return [receipts[index] for index in range(len(events))]
+    receipts = [_receipt(results[index], event) for index, event in enumerate(events)]
+    for index, event in enumerate(events):
+        if failure := _failure(results[index], event):
+            failure.receipts = receipts
+            raise failure
+    return receipts
 
 
 def _parts(lines: dict[int, bytes]) -> Iterator[list[int]]:
@@ -133,9 +138,26 @@ def _parts(lines: dict[int, bytes]) -> Iterator[list[int]]:
         yield part
 
 
-def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
+def _checked(result: dict[str, Any]) -> dict[str, Any]:
     if result["status"] not in ("stored", "duplicate", "refused", "invalid"):
         raise ValueError(result.get("detail", result["status"]))
+    return result
+
+
+def _failure(result: dict[str, Any], event: dict[str, Any]) -> Error | None:
+    """Return the error for an event that isn't stored."""
+    if result.get("conflict"):
+        return Conflict(f"{event['event_id']!r} is already stored with another payload, at position {result['id']}")
+    if result["status"] == "refused":
+        return refusal_of(result)
+    if result["status"] != "invalid":
+        return None
+    faults = "; ".join(f"{fault['pointer']} {fault['detail']}".strip() for fault in result["errors"][:3])
+    detail = f"{event['event_id']!r} is invalid: {faults}"
+    return Invalid(detail, {"status": 422, "code": "invalid_event", "detail": detail, "errors": result["errors"]})
+
+
+def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
     return Receipt(
         result["status"], event["event_id"], result.get("id"), result.get("conflict", False),
         result.get("errors", []), decimals(result.get("totals")), decimals(result.get("left")),

@@ -16,7 +16,7 @@ from typing import Any, TypeVar, cast
 import httpx
 
 from ._clock import monotonic
-from ._errors import Error, Unavailable, error_of
+from ._errors import Error, Unavailable, error_of, refusal_of
 from ._json import loads
 from ._nodes import Nodes, Postponed, Request
 from ._runtime import Future, Tasks
@@ -264,9 +264,7 @@ def _blamed(calls: list[Call], error: Error) -> list[Call]:
 def _outcome(call: Call, result: dict[str, Any]) -> object:
     """Turn a result in a batch into what the call would have gotten alone."""
     if result["status"] == "refused":
-        refused = "this event was refused earlier" if result.get("refused_earlier") else "refused"
-        detail = f"{refused} by the limit of {result.get('meter', 'a meter')}; to try again, use a new event_id"
-        return error_of({**result, "status": 402, "code": "over_limit", "detail": detail})
+        return refusal_of(result)
     if isinstance(result["status"], int):
         return error_of(result) if result["status"] in (402, 409) else _ALONE
     return call.check(result)

@@ -11,8 +11,8 @@ export declare class Client {
     /** Stores an event once. Throws OverLimit if a limit refuses it, and Conflict if its key has another payload. */
     publish(topic: string, payload: Payload, options?: PublishOptions): Promise<Receipt>;
     /**
-     * Stores events, in order. Check the receipts: an invalid, refused or conflicting event throws nothing, and
-     * doesn't stop the others. The timeout applies to each part of up to 1,000 events.
+     * Stores events, in order. It sends all events, and then throws Invalid, OverLimit or Conflict for the first one
+     * that isn't stored. That error has all `receipts`. The timeout applies to each part of up to 1,000 events.
      */
     publishBatch(events: Iterable<NewEvent>): Promise<Receipt[]>;
     /**

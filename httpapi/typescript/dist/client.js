@@ -30,8 +30,8 @@ export class Client {
         return publish(this.#cluster, this.#event(topic, payload, options), options.signal);
     }
     /**
-     * Stores events, in order. Check the receipts: an invalid, refused or conflicting event throws nothing, and
-     * doesn't stop the others. The timeout applies to each part of up to 1,000 events.
+     * Stores events, in order. It sends all events, and then throws Invalid, OverLimit or Conflict for the first one
+     * that isn't stored. That error has all `receipts`. The timeout applies to each part of up to 1,000 events.
      */
     async publishBatch(events) {
         return publishBatch(this.#cluster, [...events].map((event) => complete(event, this.#source)));

@@ -1,7 +1,7 @@
 // Events on their way to a node, and the receipts that come back.
 import { randomUUID } from "node:crypto";
 import { dates } from "./dates.js";
-import { Conflict, Invalid, Unavailable } from "./errors.js";
+import { Conflict, Invalid, refusalOf, Unavailable } from "./errors.js";
 import { stringify } from "./json.js";
 import { BATCH_BYTES, BATCH_EVENTS, Call } from "./queue.js";
 /** @internal Returns a copy of an event with the fields that the caller has left out. */
@@ -23,30 +23,29 @@ export function complete(event, source) {
 /** @internal */
 export async function publish(cluster, event, signal, { settles = false } = {}) {
     const urgent = settles || Object.keys(event.limits ?? {}).length > 0;
-    let receipt;
+    let result;
     try {
         const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event), urgent }, signal);
-        receipt = receiptOf(await call.join(), event);
+        result = await call.join();
     }
     catch (error) {
         throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
     }
-    if (receipt.conflict) {
-        throw new Conflict(`"${event.event_id}" is already stored with another payload, at position ${receipt.id}`);
-    }
-    return receipt;
+    const failure = failureOf(result, event);
+    if (failure)
+        throw failure;
+    return receiptOf(result, event);
 }
 /** @internal */
 export async function publishBatch(cluster, events) {
-    const receipts = new Array(events.length);
+    const results = new Array(events.length);
     const lines = [];
     events.forEach((event, index) => {
         try {
             lines.push({ index, text: stringify(event) + "\n" });
         }
         catch (error) {
-            const errors = [{ pointer: "", detail: error.message }];
-            receipts[index] = receiptOf({ status: "invalid", errors }, event);
+            results[index] = { status: "invalid", errors: [{ pointer: "", detail: error.message }] };
         }
     });
     try {
@@ -54,15 +53,21 @@ export async function publishBatch(cluster, events) {
             const body = part.map((line) => line.text).join("");
             await new Call(cluster, { method: "POST", path: "/publish/batch", body, lines: true }).run(({ text }) => {
                 // Even a 200 lacks results if the node failed halfway.
-                const results = text.trimEnd().split("\n");
-                if (results.length !== part.length)
-                    throw new Error(`${results.length} results for ${part.length} events`);
-                part.forEach(({ index }, i) => (receipts[index] = receiptOf(JSON.parse(results[i]), events[index])));
+                const received = text.trimEnd().split("\n");
+                if (received.length !== part.length)
+                    throw new Error(`${received.length} results for ${part.length} events`);
+                part.forEach(({ index }, i) => (results[index] = checked(JSON.parse(received[i]))));
             });
         }
     }
     catch (error) {
         throw error instanceof Unavailable ? Object.assign(error, { events }) : error;
+    }
+    const receipts = events.map((event, index) => receiptOf(results[index], event));
+    for (const [index, event] of events.entries()) {
+        const failure = failureOf(results[index], event);
+        if (failure)
+            throw Object.assign(failure, { receipts });
     }
     return receipts;
 }
@@ -81,10 +86,27 @@ function* partsOf(lines) {
     if (part.length > 0)
         yield part;
 }
+function checked(result) {
+    if (["stored", "duplicate", "refused", "invalid"].includes(result.status))
+        return result;
+    throw new Error(result.detail ?? "not a receipt");
+}
+/** Returns the error for an event that isn't stored. */
+function failureOf(result, event) {
+    if (result.conflict) {
+        return new Conflict(`"${event.event_id}" is already stored with another payload, at position ${result.id}`);
+    }
+    if (result.status === "refused")
+        return refusalOf(result);
+    if (result.status !== "invalid")
+        return undefined;
+    const errors = result.errors;
+    const faults = errors.slice(0, 3).map(({ pointer, detail }) => `${pointer} ${detail}`.trim());
+    const detail = `"${event.event_id}" is invalid: ${faults.join("; ")}`;
+    return new Invalid(detail, { status: 422, code: "invalid_event", detail, errors });
+}
 function receiptOf(result, event) {
-    const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
-    if (!["stored", "duplicate", "refused", "invalid"].includes(status))
-        throw new Error(detail ?? "not a receipt");
+    const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {} } = result;
     const receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
     if (result.erased)
         receipt.erased = true;

@@ -1,6 +1,6 @@
 // Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
 // only waits for the end of its tick, and while its queue has all the requests that it may have.
-import { errorOf, OncelogError, Unavailable } from "./errors.js";
+import { errorOf, OncelogError, refusalOf, Unavailable } from "./errors.js";
 import { Exchange, Postponed } from "./exchange.js";
 export const BATCH_EVENTS = 1000;
 export const BATCH_BYTES = 2 ** 20; // the default limit of nginx
@@ -255,11 +255,8 @@ function blamed(calls, { problem }) {
 }
 /** Turns a result in a batch into what the call would have gotten alone. */
 function outcomeOf(call, result) {
-    if (result.status === "refused") {
-        const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
-        const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
-        return errorOf({ ...result, status: 402, code: "over_limit", detail });
-    }
+    if (result.status === "refused")
+        return refusalOf(result);
     if (typeof result.status === "number")
         return [402, 409].includes(result.status) ? errorOf(result) : ALONE;
     return call.check(result);

@@ -102,7 +102,7 @@ export interface Delivery extends StoredEvent {
     redelivered?: boolean;
 }
 export interface Receipt {
-    /** Only a batch has "refused" and "invalid" receipts. */
+    /** Only the receipts in a batch's error can be "refused" or "invalid". */
     status: "stored" | "duplicate" | "refused" | "invalid";
     eventId: string;
     /** The position of the stored event. */

@@ -1,10 +1,12 @@
 import { dates } from "./dates.js";
-import type { Amounts, SentEvent } from "./types.js";
+import type { Amounts, Receipt, SentEvent } from "./types.js";
 
 /** The base of all errors of this package. */
 export class OncelogError extends Error {
   // Each class spells out its name, because a minifier renames classes. It also tells their types apart.
   override name = "OncelogError";
+  /** A receipt for each event, if publishBatch has sent all its events, but one isn't stored. */
+  receipts: Receipt[] = [];
 
   /** @param problem The node's error response, if there was one. */
   constructor(message: string, readonly problem: Record<string, any> = {}) {
@@ -92,6 +94,13 @@ export function errorOf(problem: { detail: string; code?: string }): OncelogErro
     expired: Expired,
   }[problem.code ?? ""] ?? Invalid;
   return new kind(problem.detail, problem);
+}
+
+/** @internal Returns the error for a refused event or hold in a batch. */
+export function refusalOf(result: any): OncelogError {
+  const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
+  const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
+  return errorOf({ ...result, status: 402, code: "over_limit", detail });
 }
 
 /** @internal Catches what types can't in JavaScript: with `event_id` for `eventId`, each retry would be billed. */

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { dates } from "./dates.js";
 import type { Cluster } from "./exchange.js";
-import { Conflict, Invalid, Unavailable } from "./errors.js";
+import { Conflict, Invalid, type OncelogError, refusalOf, Unavailable } from "./errors.js";
 import { stringify } from "./json.js";
 import { BATCH_BYTES, BATCH_EVENTS, Call } from "./queue.js";
 import type { NewEvent, Receipt, SentEvent, Signal } from "./types.js";
@@ -28,17 +28,16 @@ export async function publish(
   cluster: Cluster, event: SentEvent, signal?: Signal, { settles = false } = {},
 ): Promise<Receipt> {
   const urgent = settles || Object.keys(event.limits ?? {}).length > 0;
-  let receipt;
+  let result;
   try {
     const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event), urgent }, signal);
-    receipt = receiptOf(await call.join(), event);
+    result = await call.join();
   } catch (error) {
     throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
   }
-  if (receipt.conflict) {
-    throw new Conflict(`"${event.event_id}" is already stored with another payload, at position ${receipt.id}`);
-  }
-  return receipt;
+  const failure = failureOf(result, event);
+  if (failure) throw failure;
+  return receiptOf(result, event);
 }
 
 interface Line {
@@ -48,14 +47,13 @@ interface Line {
 
 /** @internal */
 export async function publishBatch(cluster: Cluster, events: SentEvent[]): Promise<Receipt[]> {
-  const receipts = new Array<Receipt>(events.length);
+  const results = new Array<unknown>(events.length);
   const lines: Line[] = [];
   events.forEach((event, index) => {
     try {
       lines.push({ index, text: stringify(event) + "\n" });
     } catch (error) {
-      const errors = [{ pointer: "", detail: (error as Invalid).message }];
-      receipts[index] = receiptOf({ status: "invalid", errors }, event);
+      results[index] = { status: "invalid", errors: [{ pointer: "", detail: (error as Invalid).message }] };
     }
   });
   try {
@@ -63,13 +61,18 @@ export async function publishBatch(cluster: Cluster, events: SentEvent[]): Promi
       const body = part.map((line) => line.text).join("");
       await new Call(cluster, { method: "POST", path: "/publish/batch", body, lines: true }).run(({ text }) => {
         // Even a 200 lacks results if the node failed halfway.
-        const results = text.trimEnd().split("\n");
-        if (results.length !== part.length) throw new Error(`${results.length} results for ${part.length} events`);
-        part.forEach(({ index }, i) => (receipts[index] = receiptOf(JSON.parse(results[i]), events[index])));
+        const received = text.trimEnd().split("\n");
+        if (received.length !== part.length) throw new Error(`${received.length} results for ${part.length} events`);
+        part.forEach(({ index }, i) => (results[index] = checked(JSON.parse(received[i]))));
       });
     }
   } catch (error) {
     throw error instanceof Unavailable ? Object.assign(error, { events }) : error;
+  }
+  const receipts = events.map((event, index) => receiptOf(results[index], event));
+  for (const [index, event] of events.entries()) {
+    const failure = failureOf(results[index], event);
+    if (failure) throw Object.assign(failure, { receipts });
   }
   return receipts;
 }
@@ -89,9 +92,26 @@ function* partsOf(lines: Line[]): Generator<Line[]> {
   if (part.length > 0) yield part;
 }
 
+function checked(result: any): unknown {
+  if (["stored", "duplicate", "refused", "invalid"].includes(result.status)) return result;
+  throw new Error(result.detail ?? "not a receipt");
+}
+
+/** Returns the error for an event that isn't stored. */
+function failureOf(result: any, event: SentEvent): OncelogError | undefined {
+  if (result.conflict) {
+    return new Conflict(`"${event.event_id}" is already stored with another payload, at position ${result.id}`);
+  }
+  if (result.status === "refused") return refusalOf(result);
+  if (result.status !== "invalid") return undefined;
+  const errors: Receipt["errors"] = result.errors;
+  const faults = errors.slice(0, 3).map(({ pointer, detail }) => `${pointer} ${detail}`.trim());
+  const detail = `"${event.event_id}" is invalid: ${faults.join("; ")}`;
+  return new Invalid(detail, { status: 422, code: "invalid_event", detail, errors });
+}
+
 function receiptOf(result: any, event: SentEvent): Receipt {
-  const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
-  if (!["stored", "duplicate", "refused", "invalid"].includes(status)) throw new Error(detail ?? "not a receipt");
+  const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {} } = result;
   const receipt: Receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
   if (result.erased) receipt.erased = true;
   if (result.window_ends) receipt.windowEnds = dates(result.window_ends);

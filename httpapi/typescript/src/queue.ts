@@ -1,6 +1,6 @@
 // Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
 // only waits for the end of its tick, and while its queue has all the requests that it may have.
-import { errorOf, OncelogError, Unavailable } from "./errors.js";
+import { errorOf, OncelogError, refusalOf, Unavailable } from "./errors.js";
 import { type Cluster, Exchange, Postponed } from "./exchange.js";
 import type { Request, Response } from "./node.js";
 import type { Signal } from "./types.js";
@@ -248,11 +248,7 @@ function blamed(calls: Call[], { problem }: OncelogError): Call[] {
 
 /** Turns a result in a batch into what the call would have gotten alone. */
 function outcomeOf(call: Call, result: any): unknown {
-  if (result.status === "refused") {
-    const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
-    const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
-    return errorOf({ ...result, status: 402, code: "over_limit", detail });
-  }
+  if (result.status === "refused") return refusalOf(result);
   if (typeof result.status === "number") return [402, 409].includes(result.status) ? errorOf(result) : ALONE;
   return call.check(result);
 }

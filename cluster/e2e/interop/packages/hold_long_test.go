@@ -68,7 +68,7 @@ func TestWindowEndsAndRetryAt(t *testing.T) {
 		s.hold(5001, "r2").fails("OverLimit", "").has(ends).has(`{"retry_at":null}`)
 		s.log.call("publish", "usage", s.usage(1), s.upTo(5000, "r3")).returns(ends)
 		event := obj{"topic": "usage", "payload": s.usage(5000), "timestamp": march, "limits": obj{"tokens": 5000}}
-		s.log.call("publish_batch", []obj{event}).returns("[" + retry + "]")
+		s.log.call("publish_batch", []obj{event}).fails("OverLimit", "").has(ends).has(retry).has(`{"receipts":[` + retry + "]}")
 	})
 }
 

@@ -34,7 +34,7 @@ func TestBalances(t *testing.T) {
 		s.log.call("hold", s.name, s.usage(11), prepaid).fails("OverLimit", "").has(refusal)
 		s.log.call("publish", s.name, s.usage(11), prepaid).fails("OverLimit", "").has(refusal)
 		s.log.call("publish_batch", []obj{{"topic": s.name, "payload": s.usage(11), "timestamp": march, "limits": prepaid["limits"]}}).
-			returns("[" + refusal + "]")
+			fails("OverLimit", "").has(refusal).has(`{"receipts":[` + refusal + "]}")
 
 		hold.call("settle", obj{"tokens": "0.12"}).stores()
 		s.log.call("meter_totals", s.name, with{"where": obj{"customer": s.name}, "at": march}).

@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +73,7 @@ func TestNumbersStayExact(t *testing.T) {
 	})
 }
 
-func TestBatchesReportEachEvent(t *testing.T) {
+func TestABatchFailsLikeItsFirstEventThatIsNotStored(t *testing.T) {
 	each(t, func(s *scene) {
 		event := func(key string, payload any) obj {
 			return obj{"topic": "usage", "event_id": s.name + key, "timestamp": march, "payload": payload, "limits": obj{"tokens": 10}}
@@ -80,12 +81,29 @@ func TestBatchesReportEachEvent(t *testing.T) {
 		s.log.call("publish_batch", []obj{
 			event("a", s.usage(7)), event("b", s.usage(7)), event("c", 5), event("d", s.usage(exact("NaN"))),
 			event("a", s.usage(8)), event("e", s.usage(3)),
-		}).returns(text(`[{"conflict":false}, {"status":"refused","event_id":"%sb","id":null},
+		}).fails("OverLimit", "tokens").has(`{"meter":"tokens","left":{"tokens":"3"},"problem":{"status":402}}`).
+			has(text(`{"receipts":[{"conflict":false}, {"status":"refused","event_id":"%sb","id":null},
 			{"status":"invalid","event_id":"%[1]sc","errors":[{"pointer":"/payload"}]}, {"status":"invalid","event_id":"%[1]sd"},
-			{"status":"duplicate","conflict":true}, {"totals":{"tokens":"10"}}]`, s.name))
-		s.log.call("publish_batch", []obj{event("f", 5)}).returns(`[{"status":"invalid"}]`)
+			{"status":"duplicate","conflict":true}, {"totals":{"tokens":"10"}}]}`, s.name))
+		s.log.call("publish_batch", []obj{event("a", s.usage(8)), event("b", s.usage(7))}).fails("Conflict", s.name+"a").
+			has(`{"receipts":[{"conflict":true}, {"status":"refused"}]}`)
+		s.log.call("publish_batch", []obj{event("f", 5)}).fails("Invalid", s.name+"f").
+			has(`{"problem":{"code":"invalid_event","errors":[{"pointer":"/payload"}]},"receipts":[{"status":"invalid"}]}`)
+		s.log.call("publish_batch", []obj{event("d", s.usage(exact("NaN")))}).fails("Invalid", "JSON")
+		s.log.call("publish_batch", []obj{event("a", s.usage(7)), event("f", s.usage(0))}).
+			returns(`[{"status":"duplicate","conflict":false}, {"totals":{"tokens":"10"}}]`)
 		s.log.call("publish_batch", []obj{}).returns(`[]`)
 		s.log.call("publish_batch", event("g", s.usage(1))["topic"]).fails("Invalid", "an event must be")
+	})
+}
+
+func TestAnInvalidEventDoesNotStopTheLaterPartsOfABatch(t *testing.T) {
+	each(t, func(s *scene) {
+		events := slices.Repeat([]obj{{"topic": s.name, "payload": obj{}}}, 1002)
+		events[0] = obj{"topic": s.name, "payload": 5}
+		failed := s.log.call("publish_batch", events).fails("Invalid", "/payload")
+		require.Len(s, decode[struct{ Receipts []obj }](s.T, failed.Result).Receipts, len(events))
+		require.Len(s, s.nodes.events(s.T, s.name), len(events)-1)
 	})
 }
 

@@ -1,8 +1,10 @@
-import type { Amounts, SentEvent } from "./types.js";
+import type { Amounts, Receipt, SentEvent } from "./types.js";
 /** The base of all errors of this package. */
 export declare class OncelogError extends Error {
     readonly problem: Record<string, any>;
     name: string;
+    /** A receipt for each event, if publishBatch has sent all its events, but one isn't stored. */
+    receipts: Receipt[];
     /** @param problem The node's error response, if there was one. */
     constructor(message: string, problem?: Record<string, any>);
 }

@@ -1,12 +1,14 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.rejectUnknown = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+exports.rejectUnknown = exports.refusalOf = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
 const dates_js_1 = require("./dates.js");
 /** The base of all errors of this package. */
 class OncelogError extends Error {
     problem;
     // Each class spells out its name, because a minifier renames classes. It also tells their types apart.
     name = "OncelogError";
+    /** A receipt for each event, if publishBatch has sent all its events, but one isn't stored. */
+    receipts = [];
     /** @param problem The node's error response, if there was one. */
     constructor(message, problem = {}) {
         super(message);
@@ -96,6 +98,13 @@ function errorOf(problem) {
     return new kind(problem.detail, problem);
 }
 exports.errorOf = errorOf;
+/** @internal Returns the error for a refused event or hold in a batch. */
+function refusalOf(result) {
+    const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
+    const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
+    return errorOf({ ...result, status: 402, code: "over_limit", detail });
+}
+exports.refusalOf = refusalOf;
 /** @internal Catches what types can't in JavaScript: with `event_id` for `eventId`, each retry would be billed. */
 function rejectUnknown(options) {
     const [name] = Object.keys(options);

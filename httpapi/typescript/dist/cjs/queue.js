@@ -259,11 +259,8 @@ function blamed(calls, { problem }) {
 }
 /** Turns a result in a batch into what the call would have gotten alone. */
 function outcomeOf(call, result) {
-    if (result.status === "refused") {
-        const refused = result.refused_earlier ? "this event was refused earlier" : "refused";
-        const detail = `${refused} by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
-        return (0, errors_js_1.errorOf)({ ...result, status: 402, code: "over_limit", detail });
-    }
+    if (result.status === "refused")
+        return (0, errors_js_1.refusalOf)(result);
     if (typeof result.status === "number")
         return [402, 409].includes(result.status) ? (0, errors_js_1.errorOf)(result) : ALONE;
     return call.check(result);

@@ -129,7 +129,7 @@ async def serve(request):
     except Exception as error:
         kind = type(error).__name__ if isinstance(error, oncelog.Error) else "other"
         details = fields(error, "meter", "totals", "left", "balances", "resets", "window_ends", "retry_at", "id",
-                         "erased", "expires_in", "event", "events", "problem")
+                         "erased", "expires_in", "event", "events", "receipts", "problem")
         response = {"error": kind, "message": str(error), "result": details}
     print(json.dumps({"id": request["id"], **response}, default=describe), flush=True)
 

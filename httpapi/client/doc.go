@@ -14,6 +14,7 @@
 //   - [Client.Hold] reserves an amount under a limit before you do the work.
 //   - [Client.Events] reads the events that match a query.
 //   - [Client.Follow] reads them, and then waits for new ones.
+//   - [Client.Page] reads one page of them, and returns a cursor for the next.
 //   - [NewView] keeps a state in memory that is computed from them, and is current at each read.
 //   - [Client.Aggregate] counts them, and sums their fields.
 //   - [Client.Consumer] returns a consumer, whose position the cluster keeps. [Consumer.Run] passes its events to a

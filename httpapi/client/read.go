@@ -29,15 +29,8 @@ func (c *Client) Events(
 ) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		r := &eventReader{client: c, query: q, consistency: consistency, yield: yield}
-		for more := true; more; more = r.continues {
-			r.continues = false
-			// Only an array shows where it ends. Some proxies end a broken response cleanly, so with one
-			// event per line, half of a list would look like all of it.
-			get := request{accept: "application/json", searches: q.IsFiltered() || isRangeByID(&q)}
-			if err := r.read(ctx, get, r.takeArray); err != nil {
-				yield(oncelog.Record{}, err)
-				return
-			}
+		if err := r.readList(ctx); err != nil {
+			yield(oncelog.Record{}, err)
 		}
 	}
 }
@@ -116,12 +109,28 @@ type eventReader struct {
 	continues bool
 	// skipsReview is set if the query has had its warnings. A node leaves them out if the log is a parameter.
 	skipsReview bool
+	// link is the header Link of the latest response.
+	link string
 	// responded is set once a node has accepted the query.
 	responded bool
 	// retryAfter is how long the node asked the client to wait before its next request.
 	retryAfter time.Duration
 	// waited is how much of the time for the first response is already used up.
 	waited time.Duration
+}
+
+// readList yields the events that the log has now, with as many requests as that takes.
+func (r *eventReader) readList(ctx context.Context) error {
+	// Only an array shows where it ends. Some proxies end a broken response cleanly, so with one
+	// event per line, half of a list would look like all of it.
+	get := request{accept: "application/json", searches: r.query.IsFiltered() || isRangeByID(&r.query)}
+	for more := true; more; more = r.continues {
+		r.continues = false
+		if err := r.read(ctx, get, r.takeArray); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // read requests the remaining events from one node after the other. It ends when take returns nil:
@@ -241,12 +250,13 @@ func (r *eventReader) remember(h http.Header) {
 
 // takeArray reads a response that is a JSON array of events.
 func (r *eventReader) takeArray(ctx context.Context, res *http.Response, stream *lines) error {
+	r.link = res.Header.Get("Link")
 	stream.scanner.Split(new(arraySplitter).split)
 	for {
 		element, err := stream.next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return r.turnPage(res.Header)
+			return r.turnPage()
 		case errors.Is(err, wire.ErrAnswer):
 			return fmt.Errorf("client: %w", err)
 		case err != nil:
@@ -260,16 +270,15 @@ func (r *eventReader) takeArray(ctx context.Context, res *http.Response, stream 
 
 // turnPage moves the query to the next page if a filtered page has run out of time. It takes only
 // the place from the link, because the next page may come from another node.
-func (r *eventReader) turnPage(h http.Header) error {
-	link, isNext := strings.CutSuffix(h.Get("Link"), `>; rel="next"`)
+func (r *eventReader) turnPage() error {
 	// With Newest, the link leads to events that don't exist yet.
-	if !isNext || !r.query.IsFiltered() || r.query.Limit == 0 || r.query.After == oncelog.Newest {
+	if !r.query.IsFiltered() || r.query.Limit == 0 || r.query.After == oncelog.Newest {
 		return nil
 	}
-	_, parameters, _ := strings.Cut(link, "?")
-	next, err := url.ParseQuery(parameters)
+	next, err := nextParameters(r.link)
 	switch {
-	case err != nil:
+	case next == nil:
+		return err
 	case r.query.Order == oncelog.ByID:
 		r.query.After, err = strconv.ParseUint(next.Get("after"), 10, 64)
 	default:
@@ -283,6 +292,20 @@ func (r *eventReader) turnPage(h http.Header) error {
 	}
 	r.continues = true
 	return nil
+}
+
+// nextParameters returns the parameters in a Link header, or nil unless it leads to a next page.
+func nextParameters(header string) (url.Values, error) {
+	link, isNext := strings.CutSuffix(header, `>; rel="next"`)
+	if !isNext {
+		return nil, nil
+	}
+	_, parameters, _ := strings.Cut(link, "?")
+	next, err := url.ParseQuery(parameters)
+	if err != nil {
+		return nil, fmt.Errorf("client: %w: its Link: %w", wire.ErrAnswer, err)
+	}
+	return next, nil
 }
 
 // takeMessages reads a live stream.

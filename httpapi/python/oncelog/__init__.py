@@ -19,7 +19,7 @@ from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._json import dumps, loads_exactly as loads
 from ._period import Period, period
-from ._queries import Totals
+from ._queries import Page, Totals
 from ._refunds import RefundReceipt
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
@@ -46,6 +46,7 @@ __all__ = [
     "Invalid",
     "Notice",
     "OverLimit",
+    "Page",
     "PartialHistory",
     "PartialHistoryLine",
     "Period",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 from ._client import AsyncClient
 from ._events import Event, Receipt
 from ._hold import AsyncHold
-from ._queries import Pages, Totals
+from ._queries import Page, Pages, Totals
 from ._refunds import RefundReceipt
 from ._runtime import Threads, run
 from ._statements import History, PartialHistory, Statement
@@ -178,6 +178,16 @@ class Client:
         pages = Pages(self._client._nodes, topics, where, limit, follow, {"after": after, **parameters})
         while pages.more:
             yield from run(pages.next())
+
+    def page(
+        self, *, topics: Names | None = None, where: Where | None = None, limit: int = 100, cursor: str | None = None,
+        after: int | None = None, **parameters: Unpack[EventsQuery],
+    ) -> Page:
+        """Return up to `limit` events, and a cursor. For the next page, repeat the call with that `cursor`.
+
+        A cursor only says where to continue within the query, so it can come from a browser.
+        """
+        return run(self._client.page(topics=topics, where=where, limit=limit, cursor=cursor, after=after, **parameters))
 
     def consume(
         self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,

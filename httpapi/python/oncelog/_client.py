@@ -14,7 +14,7 @@ from ._events import Event, Receipt, complete, encode
 from ._hold import AsyncHold, PendingHold
 from ._json import loads
 from ._nodes import Nodes
-from ._queries import Pages, Totals, conditions, names, select
+from ._queries import Page, Pages, Totals, conditions, names, select
 from ._queue import Call
 from ._refunds import RefundReceipt, read_refund
 from ._runtime import Runtime, Tasks, logger
@@ -143,6 +143,13 @@ class AsyncClient:
         while pages.more:
             for event in await pages.next():
                 yield event
+
+    async def page(
+        self, *, topics: Names | None = None, where: Where | None = None, limit: int = 100, cursor: str | None = None,
+        after: int | None = None, **parameters: Unpack[EventsQuery],
+    ) -> Page:
+        selection = {**select(topics), "where": conditions(where), "after": after, "limit": limit}
+        return await _queries.page(self._nodes, {**selection, **parameters}, cursor)
 
     async def consume(
         self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,

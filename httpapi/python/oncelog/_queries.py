@@ -4,9 +4,10 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import parse_qsl, urlencode
 
 import httpx
 
@@ -19,6 +20,9 @@ from ._types import Names, Row, Where
 
 _PAGE_EVENTS = 200
 _WAIT = 1  # seconds. While a node waits for events, it looks like a frozen one.
+# A page's cursor has these parameters of a link. The clients for Go and TypeScript have the same format.
+_PLACE = ("after", "before", "whole", "cursor", "log")
+_CURSOR = re.compile(r"(\d{0,15})\.(\d{0,15})\.(\d{0,15})\.(-?\d{1,19}_\d{1,15})?\.([\w-]{0,64})", re.ASCII)
 
 
 class Totals(dict[str, Any]):
@@ -76,8 +80,8 @@ class Pages:
             raise Invalid('follow needs the order "id"')
         self._nodes, self._follow = nodes, follow
         self._left = math.inf if limit is None else limit
-        page = min(self._left, _PAGE_EVENTS)
-        self._query = _query({**select(topics), "where": conditions(where), **parameters, "limit": page})
+        size = min(self._left, _PAGE_EVENTS)
+        self._query = _query({**select(topics), "where": conditions(where), **parameters, "limit": size})
         self.more = limit != 0
 
     async def next(self) -> list[Event]:
@@ -97,6 +101,36 @@ class Pages:
         if self._follow and "&wait=" not in self._query:
             self._query += f"&wait={_WAIT}"
         return events
+
+
+@dataclass(frozen=True)
+class Page:
+    """Some events, and the cursor for the next page. Only the last page has no cursor."""
+
+    events: list[Event]
+    cursor: str | None
+
+
+async def page(nodes: Nodes, parameters: Mapping[str, Any], cursor: str | None) -> Page:
+    if cursor:
+        parameters = _narrowed(parameters, cursor)
+    events, query, relation = await get(nodes, "/events", parameters).run(_read_page)
+    if relation != "next":
+        return Page(events, None)
+    link = dict(parse_qsl(query))
+    return Page(events, ".".join(link.get(name, "") for name in _PLACE))
+
+
+def _narrowed(parameters: Mapping[str, Any], cursor: str) -> dict[str, Any]:
+    """Continue a query at a cursor. That can come from a browser, so the query's own bounds still apply."""
+    parts = _CURSOR.fullmatch(cursor)
+    if not parts:
+        raise Invalid("the cursor isn't that of a page")
+    place: dict[str, Any] = {name: text for name, text in zip(_PLACE, parts.groups()) if text}
+    for name, tighter in (("after", max), ("before", min), ("whole", max)):
+        if name in place and parameters.get(name) is not None:
+            place[name] = tighter(int(place[name]), int(parameters[name]))
+    return {**parameters, **place}
 
 
 def _read_page(response: httpx.Response) -> tuple[list[Event], str, str]:

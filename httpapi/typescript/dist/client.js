@@ -6,7 +6,7 @@ import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
-import { conditions, events, names, report, select } from "./queries.js";
+import { conditions, events, names, onePage, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
@@ -133,6 +133,14 @@ export class Client {
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {
         return events(this.#cluster, options);
+    }
+    /**
+     * Returns up to `limit` events, and a cursor. For the next page, repeat the call with that `cursor`.
+     *
+     * A cursor only says where to continue within the query, so it can come from a browser.
+     */
+    page(options = {}) {
+        return onePage(this.#cluster, options);
     }
     /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.

@@ -423,6 +423,19 @@ export interface EventsOptions {
     /** Ends the iteration. */
     signal?: Signal | undefined;
 }
+/** Selects one page of events. */
+export interface PageOptions extends Omit<EventsOptions, "after" | "limit" | "follow" | "signal"> {
+    after?: number | undefined;
+    /** The most events in the page. The default is 100. */
+    limit?: number | undefined;
+    /** The previous page's cursor. Leave it out for the first page. */
+    cursor?: string | null | undefined;
+}
+export interface Page {
+    events: StoredEvent[];
+    /** Leads to the next page. Only the last page has none. */
+    cursor: string | undefined;
+}
 /** The settings of PUT /consumers/{name}. An existing consumer keeps those that you leave out. */
 export interface ConsumeOptions {
     topics?: Names | undefined;

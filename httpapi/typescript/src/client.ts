@@ -6,14 +6,15 @@ import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, type Response, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
-import { conditions, events, names, report, select } from "./queries.js";
+import { conditions, events, names, onePage, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
 import type {
   AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
-  MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions,
-  Receipt, RefundOptions, RefundReceipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds, Totals,
+  MeterDefinition, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload,
+  PublishOptions, Receipt, RefundOptions, RefundReceipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds,
+  Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -153,6 +154,15 @@ export class Client {
   /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
   events(options: EventsOptions = {}): AsyncGenerator<StoredEvent, void> {
     return events(this.#cluster, options);
+  }
+
+  /**
+   * Returns up to `limit` events, and a cursor. For the next page, repeat the call with that `cursor`.
+   *
+   * A cursor only says where to continue within the query, so it can come from a browser.
+   */
+  page(options: PageOptions = {}): Promise<Page> {
+    return onePage(this.#cluster, options);
   }
 
   /**

@@ -4,10 +4,13 @@ import { Invalid } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Response } from "./node.js";
 import { Call } from "./queue.js";
-import type { EventsOptions, Names, StoredEvent, Where } from "./types.js";
+import type { EventsOptions, Names, Page, PageOptions, StoredEvent, Where } from "./types.js";
 
 const PAGE_EVENTS = 200;
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
+// A page's cursor has these parameters of a link. The clients for Go and Python have the same format.
+const PLACE = ["after", "before", "whole", "cursor", "log"];
+const CURSOR = /^(\d{0,15})\.(\d{0,15})\.(\d{0,15})\.(-?\d{1,19}_\d{1,15})?\.([\w-]{0,64})$/;
 
 /** @internal Reads a response that must have an array in the field `list`. */
 export function report<T>(cluster: Cluster, path: string, parameters: object, list = "rows"): Promise<T> {
@@ -20,11 +23,10 @@ export function report<T>(cluster: Cluster, path: string, parameters: object, li
 
 /** @internal Follows the links between pages. A link is valid at every node, and notices a restored log. */
 export async function* events(cluster: Cluster, options: EventsOptions) {
-  const { topics, where, eventId, limit, follow, signal, ...others } = options;
+  const { limit, follow, signal, ...others } = options;
   if (follow && (others.order ?? "id") !== "id") throw new Invalid('follow needs the order "id"');
   let left = limit ?? Infinity;
-  const selection = { ...select(topics), where: conditions(where), event_id: eventId };
-  let query = queryOf({ ...selection, ...others, limit: Math.min(left, PAGE_EVENTS) });
+  let query = eventsQueryOf({ ...others, limit: Math.min(left, PAGE_EVENTS) });
   while (left !== 0 && !signal?.aborted) {
     const request = { method: "GET", path: `/events?${query}` };
     // While it waits for events, a request must not keep other calls waiting in a queue.
@@ -46,6 +48,34 @@ export async function* events(cluster: Cluster, options: EventsOptions) {
     // The first request doesn't wait, so that after: "last" becomes a position immediately.
     if (follow) query.set("wait", String(WAIT));
   }
+}
+
+/** @internal */
+export async function onePage(cluster: Cluster, options: PageOptions): Promise<Page> {
+  const { cursor, limit = 100, ...others } = options;
+  const query = eventsQueryOf({ ...others, limit });
+  if (cursor) narrow(query, cursor);
+  const { events, next, more } = await new Call(cluster, { method: "GET", path: `/events?${query}` }).run(readPage);
+  if (!more) return { events, cursor: undefined };
+  const link = new URLSearchParams(next);
+  return { events, cursor: PLACE.map((name) => link.get(name) ?? "").join(".") };
+}
+
+/** Continues a query at a cursor. That can come from a browser, so the query's own bounds still apply. */
+function narrow(query: URLSearchParams, cursor: string): void {
+  const parts = CURSOR.exec(cursor)?.slice(1);
+  if (!parts) throw new Invalid("the cursor isn't that of a page");
+  const tighter: Record<string, typeof Math.max | undefined> = { after: Math.max, before: Math.min, whole: Math.max };
+  for (const [index, name] of PLACE.entries()) {
+    const [own, given] = [query.get(name), parts[index]];
+    if (!given) continue;
+    const choose = tighter[name];
+    query.set(name, own !== null && choose ? String(choose(Number(own), Number(given))) : given);
+  }
+}
+
+function eventsQueryOf({ topics, where, eventId, ...others }: EventsOptions): URLSearchParams {
+  return queryOf({ ...select(topics), where: conditions(where), event_id: eventId, ...others });
 }
 
 function readPage({ headers, text }: Response) {

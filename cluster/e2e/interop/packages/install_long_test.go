@@ -144,7 +144,7 @@ export { startNode } from "oncelog/testing";
 await log.publish("order", {}, { eventId: undefined, signal: new AbortController().signal });
 export const describe = (error: Conflict | Invalid) => (error instanceof Conflict ? "" : error.message);
 `
-	paging := pagingRecipe(t, "httpapi/typescript/README.md", "ts")
+	paging := pagingExample(t, "httpapi/typescript/README.md", "ts")
 	require.NoError(t, os.WriteFile(dir+"/readme.mts", []byte(code+paging+mistake), 0o600))
 	require.NoError(t, os.WriteFile(dir+"/required.cts", []byte(`export { Client } from "oncelog";
 export { startNode } from "oncelog/testing";`), 0o600))

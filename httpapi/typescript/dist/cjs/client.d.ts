@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -58,6 +58,12 @@ export declare class Client {
     aggregate(query?: AggregateQuery): Promise<Totals>;
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options?: EventsOptions): AsyncGenerator<StoredEvent, void>;
+    /**
+     * Returns up to `limit` events, and a cursor. For the next page, repeat the call with that `cursor`.
+     *
+     * A cursor only says where to continue within the query, so it can come from a browser.
+     */
+    page(options?: PageOptions): Promise<Page>;
     /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
      *

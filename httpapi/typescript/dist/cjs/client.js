@@ -138,6 +138,14 @@ class Client {
         return (0, queries_js_1.events)(this.#cluster, options);
     }
     /**
+     * Returns up to `limit` events, and a cursor. For the next page, repeat the call with that `cursor`.
+     *
+     * A cursor only says where to continue within the query, so it can come from a browser.
+     */
+    page(options = {}) {
+        return (0, queries_js_1.onePage)(this.#cluster, options);
+    }
+    /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
      *
      * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.

@@ -85,7 +85,7 @@ async function serve({ id, object, call, args, options }) {
     response = { error: error instanceof OncelogError ? error.name : "other", message: error.message, result: error };
   }
   const text = JSON.stringify({ id, ...response }, (_, value) => (typeof value === "bigint" ? `$big${value}` : value));
-  const named = text.replace(/"(eventId|expiresIn|windowEnds|retryAt|stillCharged)":/g, snake);
+  const named = text.replace(/"(eventId|expiresIn|firstId|windowEnds|retryAt|stillCharged)":/g, snake);
   console.log(named.replace(/"\$big(-?\d+)"/g, "$1"));
 }
 

@@ -104,7 +104,7 @@ def describe(value):
     if isinstance(value, (oncelog.Client, oncelog.AsyncClient, oncelog.Hold, oncelog.AsyncHold, Reader, Worker)):
         objects.append(value)
         return {"object": len(objects) - 1, **fields(value, "event_id", "totals", "left", "window_ends")}
-    if isinstance(value, (oncelog.Receipt, oncelog.RefundReceipt)):
+    if isinstance(value, (oncelog.Receipt, oncelog.RefundReceipt, oncelog.Page)):
         return fields(value, *(field.name for field in dataclasses.fields(value)))
     if isinstance(value, datetime):
         return value.strftime("%Y-%m-%dT%H:%M:%S.000Z")
@@ -129,7 +129,7 @@ async def serve(request):
     except Exception as error:
         kind = type(error).__name__ if isinstance(error, oncelog.Error) else "other"
         details = fields(error, "meter", "totals", "left", "balances", "resets", "window_ends", "retry_at", "id",
-                         "erased", "expires_in", "event", "events", "receipts", "problem")
+                         "erased", "expires_in", "event", "events", "receipts", "first_id", "problem")
         response = {"error": kind, "message": str(error), "result": details}
     print(json.dumps({"id": request["id"], **response}, default=describe), flush=True)
 

@@ -74,8 +74,10 @@ class Client:
         return Hold(run(self._client.hold(
             topic, payload, limits=limits, event_id=event_id, timestamp=timestamp, source=source, ttl=ttl)))
 
-    def refund(self, topic: str, event_id: str, *, to: str = "refund", dry_run: bool = False) -> RefundReceipt:
-        """Take back what an event has added to each meter with the topic `to`. It's safe to repeat.
+    def refund(self, topic: str, event_id: str, *, to: str | None = None, dry_run: bool = False) -> RefundReceipt:
+        """Take back what an event has added to each meter with the topic `to`, or else "refund". It's safe to repeat.
+
+        Without `to`, it raises Invalid if a balance lacks that topic, and would keep the charge.
 
         Check the receipt's warnings. Raises Invalid if the event isn't stored or can't be refunded. If it has
         charged nothing, the error's problem["code"] is "no_charge".

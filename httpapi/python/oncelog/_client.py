@@ -62,8 +62,8 @@ class AsyncClient:
         event = dict(topic=topic, payload=payload, event_id=event_id, timestamp=timestamp, source=source)
         return PendingHold(AsyncHold(self._nodes, complete(event, self._source), limits, ttl)._place())
 
-    async def refund(self, topic: str, event_id: str, *, to: str = "refund", dry_run: bool = False) -> RefundReceipt:
-        body = encode(dict(topic=topic, event_id=event_id, to=to, dry_run=dry_run))
+    async def refund(self, topic: str, event_id: str, *, to: str | None = None, dry_run: bool = False) -> RefundReceipt:
+        body = _encode_given(topic=topic, event_id=event_id, to=to, dry_run=dry_run)
         return await Call(self._nodes, "POST", "/refunds", body).run(read_refund)
 
     async def create_meter(
@@ -71,11 +71,10 @@ class AsyncClient:
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
         after: int | None = None, also: Functions | None = None, keep: str | None = None,
     ) -> None:
-        fields = dict(
+        body = _encode_given(
             topics=names(topics), sum=sum, by=names(by), where=conditions(where), window=window, zone=zone,
             grants=grants, after=after, keep=keep,
             also={kind: names(given) for kind, given in also.items()} if also else None)
-        body = encode({field: value for field, value in fields.items() if value is not None})
         path, pause = f"/meters/{quote(name, safe='')}", 0.01
         while not await Call(self._nodes, "PUT", path, body).run(_is_ready):
             await self._nodes.runtime.wait((), pause)
@@ -89,8 +88,8 @@ class AsyncClient:
         self, name: str, *, notices: str, percent: Numbers | None = None, total: Numbers | None = None,
         balance: Numbers | None = None, of: str | None = None,
     ) -> None:
-        fields = dict(notices=notices, percent=numbers(percent), total=numbers(total), balance=numbers(balance), of=of)
-        body = encode({field: value for field, value in fields.items() if value is not None})
+        body = _encode_given(
+            notices=notices, percent=numbers(percent), total=numbers(total), balance=numbers(balance), of=of)
         await Call(self._nodes, "PUT", thresholds_path(name), body).run(read_thresholds)
 
     async def remove_thresholds(self, name: str) -> None:
@@ -171,6 +170,10 @@ class AsyncClient:
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+
+def _encode_given(**fields: object) -> bytes:
+    return encode({field: value for field, value in fields.items() if value is not None})
 
 
 def _is_ready(meter: httpx.Response) -> bool:

@@ -2,7 +2,13 @@
 
 package packages
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster"
+)
 
 // chargeOnce stores the charge r1 in a new meter, and returns the meter's topic for refunds.
 func (s *scene) chargeOnce() (to string) {
@@ -33,4 +39,26 @@ func TestRefunds(t *testing.T) {
 		s.log.call("publish", s.name, obj{"usd": 5}, with{"event_id": "r3"}).stores()
 		s.log.call("refund", s.name, "r3", with{"to": to}).returns(text(`{"still_charged":[%q],"warnings":[]}`, other))
 	})
+}
+
+// The shared cluster has no room for a second meter in each scene.
+func TestABalanceOnlyKeepsAChargeIfTheCallerNamesTheTopic(t *testing.T) {
+	t.Parallel()
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	for _, d := range drivers {
+		t.Run(d.name, func(t *testing.T) {
+			s := newScene(t, d, n)
+			log := s.driver.call("client", obj{}, with{"targets": n.Targets(), "timeout": patience.Seconds() / 2}).object()
+			log.call("create_meter", s.name+"-quota", with{"topics": []string{s.name, "refund"}, "sum": "usd"}).ok()
+			log.call("publish", s.name, obj{"usd": 5}, with{"event_id": s.name + "/1"}).stores()
+			log.call("refund", s.name, s.name+"/1").stores().has(`{"topic":"refund"}`)
+
+			wallet := s.name + "-wallet"
+			log.call("create_meter", wallet, with{"topics": s.name, "sum": "usd", "grants": s.name + ".grant"}).ok()
+			log.call("publish", s.name, obj{"usd": 5}, with{"event_id": s.name + "/2"}).stores()
+			log.call("refund", s.name, s.name+"/2").fails("Invalid", wallet)
+			log.call("refund", s.name, s.name+"/2", with{"to": "refund"}).stores().has(text(`{"still_charged":[%q]}`, wallet))
+			require.NoError(t, n.log.RemoveMeter(t.Context(), s.name+"-quota"))
+		})
+	}
 }

@@ -47,7 +47,7 @@ export interface HoldOptions extends PublishOptions {
     ttl?: number | string | undefined;
 }
 export interface RefundOptions {
-    /** The refund's topic. The default is "refund". */
+    /** The refund's topic. Without it, that's "refund", and the call fails if a balance would keep the charge. */
     to?: string | undefined;
     /** Stores nothing, and returns the status "refundable" instead of "stored". */
     dryRun?: boolean | undefined;

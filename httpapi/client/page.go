@@ -37,7 +37,7 @@ func (c *Client) Page(ctx context.Context, q oncelog.Query, cursor string, consi
 		page.Events = append(page.Events, record)
 		return true
 	}
-	r := &eventReader{client: c, query: q, consistency: consistency, yield: collect, skipsReview: cursor != ""}
+	r := &eventReader{client: c, query: q, consistency: consistency, yield: collect, responded: cursor != ""}
 	if err := r.readList(ctx); err != nil {
 		return Page{}, err
 	}

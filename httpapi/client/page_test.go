@@ -2,7 +2,9 @@ package client_test
 
 import (
 	"io"
+	"maps"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,5 +85,24 @@ func TestPagesThatNeedNoRequest(t *testing.T) {
 		require.NoError(t, err)
 		require.Zero(t, page)
 		require.Empty(t, asked)
+	})
+}
+
+// A node rejects a new read with a field that looks misspelled. The parameter log shows that the read isn't new.
+func TestAListThatBreaksOffContinuesWithItsLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var asked []string
+		breaksOff := func(w http.ResponseWriter, r *http.Request) {
+			whole := httptest.NewRecorder()
+			lists(&asked, "", 9, 7)(whole, r)
+			maps.Copy(w.Header(), whole.Header())
+			_, _ = w.Write(whole.Body.Bytes()[:whole.Body.Len()-10])
+		}
+		c := newClient(t, []string{newNode(t, breaksOff, lists(&asked, "", 7)).URL})
+		for _, err := range c.Events(t.Context(), oncelog.Query{Order: oncelog.ByIDDescending}, oncelog.Linearizable) {
+			require.NoError(t, err)
+		}
+		require.Equal(t, []string{"order=-id", "before=9&log=abc&order=-id"}, asked)
 	})
 }

@@ -107,8 +107,6 @@ type eventReader struct {
 	omitsLimit bool
 	// continues is set if a page has ended early or timed out, and the query needs another request.
 	continues bool
-	// skipsReview is set if the query has had its warnings. A node leaves them out if the log is a parameter.
-	skipsReview bool
 	// link is the header Link of the latest response.
 	link string
 	// responded is set once a node has accepted the query.
@@ -196,7 +194,8 @@ func (r *eventReader) path() string {
 		q.Limit = 0
 	}
 	parameters := wire.QueryParameters(&q, r.consistency)
-	if r.skipsReview && q.Log != "" {
+	// With this parameter, a node knows that the read has begun, and no longer rejects it because of a field.
+	if r.responded && q.Log != "" {
 		parameters.Set("log", q.Log)
 	}
 	return withParameters("/events", parameters)

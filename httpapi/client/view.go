@@ -211,7 +211,7 @@ const (
 // loadStride applies the events of the next positions.
 func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error {
 	continues := v.rest.After > 0
-	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, skipsReview: continues, waited: v.stalled}
+	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, waited: v.stalled}
 	v.stalled = 0
 	last := r.query.After + stride
 	r.query.Before = last + 1

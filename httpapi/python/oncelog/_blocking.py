@@ -166,6 +166,7 @@ class Client:
         """Scan events, with the parameters of GET /aggregate, such as sum=["tokens"] or by=["customer"].
 
         `where` is a mapping as for meter_totals, or a list of conditions such as "status<400".
+        Raises Invalid if `sum` meets a value that isn't a number, unless skip_invalid=True.
         """
         return run(self._client.aggregate(topics=topics, where=where, **parameters))
 

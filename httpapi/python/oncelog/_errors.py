@@ -86,7 +86,7 @@ class Expired(Invalid):
 
 
 class Trimmed(Invalid):
-    """Retention has removed events that you haven't read. To continue without them, pass `first_id` as `whole`."""
+    """Retention has removed events that the call needs. To continue without them, pass `first_id` as `whole`."""
 
     @property
     def first_id(self) -> int:

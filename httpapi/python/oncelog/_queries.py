@@ -20,6 +20,8 @@ from ._types import Names, Row, Where
 
 _PAGE_EVENTS = 200
 _WAIT = 1  # seconds. While a node waits for events, it looks like a frozen one.
+# A name such as "Accepted?" needs quotes. Others get none, so that a node notices misspellings, and looks into lists.
+_LIKE_AN_OPERATOR = re.compile(r'[=!<>~" ]|^[^\[]*[:^*$@?]$')
 # A page's cursor has these parameters of a link. The clients for Go and TypeScript have the same format.
 _PLACE = ("after", "before", "whole", "cursor", "log")
 _CURSOR = re.compile(r"(\d{0,15})\.(\d{0,15})\.(\d{0,15})\.(-?\d{1,19}_\d{1,15})?\.([\w-]{0,64})", re.ASCII)
@@ -36,7 +38,7 @@ class Totals(dict[str, Any]):
 
     @property
     def warnings(self) -> list[dict[str, str]]:
-        """Likely mistakes in the query, such as a misspelled topic."""
+        """Doubts about the query, such as a topic without events."""
         warnings: list[dict[str, str]] = self.get("warnings", [])
         return warnings
 
@@ -161,7 +163,7 @@ def conditions(where: Where | None) -> list[str]:
         values = list(wanted) if isinstance(wanted, (list, tuple, set, frozenset)) else [wanted]
         if not values or None in values:  # Leaving the condition out would select everyone's events.
             raise Invalid(f"where has no value for {field!r}")
-        name = encode(field).decode() if re.search('[=!<>~" ]', field) else field
+        name = encode(field).decode() if _LIKE_AN_OPERATOR.search(field) else field
         result += [f"{name}={encode(_text(value)).decode()}" for value in values]
     return result
 

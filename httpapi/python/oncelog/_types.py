@@ -80,6 +80,7 @@ class AggregateQuery(_ScanQuery, _TotalsQuery, total=False):
     by: Names | None
     after: int | None
     expect: int | None
+    skip_invalid: bool
 
 
 class ConsumerSettings(TypedDict, total=False):

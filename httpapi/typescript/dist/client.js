@@ -127,8 +127,9 @@ export class Client {
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {
-        const { topics, where, ...others } = query;
-        return report(this.#cluster, "/aggregate", { ...select(topics), where: conditions(where), ...others });
+        const { topics, where, skipInvalid, ...others } = query;
+        const selection = { ...select(topics), where: conditions(where) };
+        return report(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...others });
     }
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {

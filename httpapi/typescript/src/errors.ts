@@ -62,7 +62,7 @@ export class CursorAhead extends Invalid {
   readonly lastId: number = this.problem.last_id ?? 0;
 }
 
-/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
 export class Trimmed extends Invalid {
   override readonly name = "Trimmed";
   readonly firstId: number = this.problem.first_id;

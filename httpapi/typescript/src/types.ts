@@ -242,6 +242,9 @@ export interface AggregateQuery extends TotalsQuery {
   before?: number | undefined;
   log?: string | undefined;
   expect?: number | undefined;
+  /** Lets `sum` skip a value that isn't a number, instead of failing. */
+  skipInvalid?: boolean | undefined;
+  /** The `firstId` of a Trimmed error, to accept a total without the removed events. */
   whole?: number | undefined;
 }
 
@@ -292,7 +295,7 @@ export interface PeriodUsage {
 /** The response of a meter or an aggregation, with the API's field names. */
 export interface Totals {
   rows: Row[];
-  /** Likely mistakes in the query, such as a misspelled topic. */
+  /** Doubts about the query, such as a topic without events. */
   warnings: { code: string; parameter: string; value: string; detail: string }[];
   log: string;
   through: number;

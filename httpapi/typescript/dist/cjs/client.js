@@ -130,8 +130,9 @@ class Client {
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {
-        const { topics, where, ...others } = query;
-        return (0, queries_js_1.report)(this.#cluster, "/aggregate", { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where), ...others });
+        const { topics, where, skipInvalid, ...others } = query;
+        const selection = { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where) };
+        return (0, queries_js_1.report)(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...others });
     }
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {

@@ -50,7 +50,7 @@ export declare class CursorAhead extends Invalid {
     readonly name = "CursorAhead";
     readonly lastId: number;
 }
-/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
 export declare class Trimmed extends Invalid {
     readonly name = "Trimmed";
     readonly firstId: number;

@@ -64,7 +64,7 @@ class CursorAhead extends Invalid {
     lastId = this.problem.last_id ?? 0;
 }
 exports.CursorAhead = CursorAhead;
-/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
 class Trimmed extends Invalid {
     name = "Trimmed";
     firstId = this.problem.first_id;

@@ -8,6 +8,8 @@ const json_js_1 = require("./json.js");
 const queue_js_1 = require("./queue.js");
 const PAGE_EVENTS = 200;
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
+// A name such as "Accepted?" needs quotes. Others get none, so that a node notices misspellings, and looks into lists.
+const LIKE_AN_OPERATOR = /[=!<>~" ]|^[^[]*[:^*$@?]$/;
 // A page's cursor has these parameters of a link. The clients for Go and Python have the same format.
 const PLACE = ["after", "before", "whole", "cursor", "log"];
 const CURSOR = /^(\d{0,15})\.(\d{0,15})\.(\d{0,15})\.(-?\d{1,19}_\d{1,15})?\.([\w-]{0,64})$/;
@@ -116,7 +118,7 @@ function conditions(where = []) {
         if (values.length === 0 || values.some((value) => value == null)) {
             throw new errors_js_1.Invalid(`where has no value for "${field}"`);
         }
-        const name = /[=!<>~" ]/.test(field) ? (0, json_js_1.stringify)(field) : field;
+        const name = LIKE_AN_OPERATOR.test(field) ? (0, json_js_1.stringify)(field) : field;
         return values.map((value) => `${name}=${(0, json_js_1.stringify)(textOf(value))}`);
     });
 }

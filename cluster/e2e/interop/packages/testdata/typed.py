@@ -21,3 +21,7 @@ def reached(event: oncelog.Event) -> Decimal:
     notice: oncelog.Notice = event["payload"]["notice"]
     print(notice["balance"] < 2)  # type: ignore[operator]
     return Decimal(notice["reached"]["percent"])
+
+
+def revenue(log: oncelog.Client, removed: oncelog.Trimmed) -> Decimal:
+    return log.aggregate(sum="price", skip_invalid=True, whole=removed.first_id).rows[0]["sum"]["price"]

@@ -32,13 +32,16 @@ func createMeters(t *testing.T, n nodes, page string) {
 	}
 }
 
-// The recipes' meters would count the events of other tests, so they get their own node.
+// The recipes' meters would count the events of other tests, so each page gets its own node. Both pages use the topic
+// "usage", and a balance rejects usage without its amount.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
-	n := ownNodes(t, cluster.Options{Nodes: 1})
-	createMeters(t, n, document(t, "docs/meters.md")+document(t, "docs/balances.md"))
-	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
+	meters, balances := ownNodes(t, cluster.Options{Nodes: 1}), ownNodes(t, cluster.Options{Nodes: 1})
+	createMeters(t, meters, document(t, "docs/meters.md"))
+	createMeters(t, balances, document(t, "docs/balances.md"))
+	env := environment("METERS="+meters.Targets()[0], "BALANCES="+balances.Targets()[0])
+	t.Log(run(t, "", env, python, "testdata/recipes_test.py"))
 }
 
 // These recipes change the guide's wallet, and need a retention rule, so they get another node.

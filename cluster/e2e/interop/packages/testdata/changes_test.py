@@ -11,6 +11,7 @@ import unittest
 from decimal import Decimal
 from pathlib import Path
 
+import httpx
 import oncelog
 
 ROOT = Path("../../../..").resolve()
@@ -36,6 +37,13 @@ class AWallet(unittest.TestCase):
 
     def use(self, key, timestamp=WRONG, topic="usage", **payload):
         self.log.publish(topic, {"customer": key.split("/")[-2], **payload}, event_id=key, timestamp=timestamp)
+
+    def ship(self, key, **payload):
+        """Store usage that the wallet can't count, as only a sender that can't correct it does."""
+        event = dict(topic="usage", event_id=key, timestamp=WRONG, source="shipper", payload=payload)
+        self.assertRaises(oncelog.Invalid, self.log.publish_batch, [event])
+        httpx.post(os.environ["ONCELOG_TARGETS"] + "/publish", json=event, headers={"Prefer": "handling=lenient"},
+                   timeout=60, trust_env=False).raise_for_status()
 
     def expect(self, **balances):
         rows = self.log.meter_totals("wallet", at=WRONG).rows
@@ -89,7 +97,7 @@ class AWallet(unittest.TestCase):
 
     def rename_the_amount(self):
         self.use("bolt/before-the-alias", usd=1, cost=50)
-        self.use("bolt/free", cost=50)
+        self.ship("bolt/free", customer="bolt", cost=50)
         held = self.log.hold("usage", {"customer": "bolt", "usd": 5}, event_id="bolt/held", timestamp=WRONG,
                              limits={"wallet": 0})
         section = re.search("# Rename the amount\n(.*?)\n#", GUIDE, re.S)[1]
@@ -110,7 +118,7 @@ class AWallet(unittest.TestCase):
 
     def take_back_an_hour(self):
         self.use("acme/after", AFTER, cost=3)
-        self.log.publish("usage", {"usd": 0}, timestamp=WRONG)
+        self.ship("nobody", usd=0)
         for key in ("before-the-alias", "held"):
             self.log.refund("usage", f"bolt/{key}")
         for _ in range(2):

@@ -40,7 +40,7 @@ class Customer:
 class Blocking(Customer, unittest.TestCase):
     def test_totals_have_the_skipped_events(self):
         receipt = log.publish(self.name, {"tokens": "n/a"})
-        self.assertEqual(log.aggregate(topics=self.name, sum="tokens").skipped,
+        self.assertEqual(log.aggregate(topics=self.name, sum="tokens", skip_invalid=True).skipped,
                          [{"field": "tokens", "count": 1, "first_id": receipt.id}])
 
     def test_a_key_that_was_refused_earlier_says_so(self):

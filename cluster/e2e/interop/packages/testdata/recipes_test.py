@@ -1,6 +1,6 @@
 """Runs the Python code of docs/meters.md and balances.md: each recipe with a retry, a crash and a new month.
 
-The cluster in ONCELOG_TARGETS has the pages' meters.
+The nodes in METERS and BALANCES have the meters of one page each.
 """
 import functools
 import os
@@ -27,6 +27,7 @@ FEBRUARY = datetime(2026, 2, 1, 0, 0, 1, tzinfo=timezone.utc)
 
 class Recipe(unittest.TestCase):
     code = CODE
+    target = os.environ["METERS"]
     spent = 1200
 
     def setUp(self):
@@ -34,7 +35,7 @@ class Recipe(unittest.TestCase):
         self.during_work = lambda: None
         self.page = {"model": self.model, "paid_plan": lambda customer, at: None, "__name__": "recipe"}
         exec(self.code, self.page)
-        self.log = self.page["log"] = oncelog.Client(timeout=60)
+        self.log = self.page["log"] = oncelog.Client(self.target, timeout=60)
         self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now, wraps=datetime)
         clock = mock.patch("time.time", lambda: self.now.timestamp())
         clock.start()
@@ -136,6 +137,7 @@ class AKnownCostInOneStep(Recipe):
 
 class AnAutomaticTopUp(Recipe):
     code = code_of("balances.md") + code_of("notices.md")
+    target = os.environ["BALANCES"]
 
     def setUp(self):
         super().setUp()
@@ -170,6 +172,7 @@ class AnAutomaticTopUp(Recipe):
 
 class ABalance(Recipe):
     code = code_of("balances.md")
+    target = os.environ["BALANCES"]
     spent = Decimal("0.4")
 
     def call(self, function, *args):

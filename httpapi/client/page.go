@@ -62,7 +62,7 @@ func (r *eventReader) nextPage() (url.Values, error) {
 // cursorPattern matches a cursor. The packages for Python and TypeScript have the same format.
 var cursorPattern = regexp.MustCompile(`^(\d{0,15})\.(\d{0,15})\.(\d{0,15})\.(-?\d{1,19}_\d{1,15})?\.([\w-]{0,64})$`)
 
-// cursorOf returns the cursor for the parameters of the next page, or "" for nil. It only has those that name a place.
+// cursorOf returns the cursor for the parameters of the next page, or "" for nil. It only keeps the place.
 func cursorOf(next url.Values) string {
 	if next == nil {
 		return ""

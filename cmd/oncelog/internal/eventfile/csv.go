@@ -238,19 +238,20 @@ func (c *csvReader) isHeader(fields []string) bool {
 // malformed returns the error for a row that doesn't split into its fields. If the row has several
 // lines, a stray quote may have swallowed other rows, and it's unknown where the next one begins.
 func (c *csvReader) malformed(err error, ends bool) error {
-	if c.rows.hasLoneCR {
+	isOneLine := len(c.rows.endings) == 1
+	if before, _, hasCR := strings.Cut(c.rows.line, "\r"); hasCR && isOneLine && strings.Count(before, `"`)%2 == 0 {
 		err = errors.New("the line endings are mixed: a carriage return is outside quotes; " +
 			"save the file with one kind of line ending")
 	}
-	return c.invalid(err, ends && c.rows.lines == 1)
+	return c.invalid(err, ends && isOneLine)
 }
 
 // invalid returns the error for the current row.
 func (c *csvReader) invalid(err error, skippable bool) error {
 	t := c.rows.text
 	err = t.cause(t.held[:t.next], err)
-	if c.rows.lines > 1 {
-		err = fmt.Errorf("%w; the row continues to line %d", err, t.line+c.rows.lines-1)
+	if len(c.rows.endings) > 1 {
+		err = fmt.Errorf("%w; the row continues to line %d", err, t.line+len(c.rows.endings)-1)
 	}
 	return &LineError{t.line, err, skippable}
 }

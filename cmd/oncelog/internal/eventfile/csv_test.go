@@ -116,7 +116,7 @@ func TestHeaders(t *testing.T) {
 		"[of],id\na,1":                 {`{"[of]":"a","id":"1"}`},
 		"Orders of March,\nid,of\n1,a": {first},
 		"id,gr\xf6\xdfe\n1,a":          {`stopped line 1: "id,gr\xf6\xdfe" is not UTF-8`},
-		"id,\"of\n1,a":                 {"stopped line 1: a quote is never closed"},
+		"id,\"of\n1,a":                 {"stopped line 1: a quote is misplaced or never closed"},
 		"of,ID\na,1":                   {`{"of":"a","ID":"1"}`},
 		"of,_id\na,1":                  {`stopped line 1: there is no column id; did you mean "_id"?`},
 		"id;of\n1,a":                   {`skipped line 2: 1 field for 2 columns, separated by ";"`},
@@ -130,14 +130,26 @@ func TestKeepGoingInATable(t *testing.T) {
 		around(",b"):          {first, "skipped line 3: id is empty", third},
 		around("2,\xff"):      {first, `skipped line 3: of "\xff" is not UTF-8`, third},
 		around("2"):           {first, "skipped line 3: 1 field for 2 columns", third},
-		around(`2,5" disk`):   {first, "skipped line 3: a field contains a quote but doesn't begin with one", third},
-		around(`2,"5" disk"`): {first, "skipped line 3: a field continues after its closing quote", third},
+		around(`2,5" disk`):   {first, "skipped line 3: a quote is misplaced or never closed", third},
+		around(`2,"5" disk"`): {first, "skipped line 3: a quote is misplaced or never closed", third},
 		around(",\"b\n9,x\""): {first, "skipped line 3: id is empty; the row continues to line 4", third},
 		// The lines of a text in quotes must never become rows.
-		around("2,\"b\n9,x"):          {first, "stopped line 3: a quote is never closed"},
-		around("2\",\"b\n9,x\n\""):    {first, "stopped line 3: a field contains a quote"},
-		around("2,\"b\n4,\"d\n9,x\""): {first, "stopped line 3: a field continues after its closing quote"},
+		around("2,\"b\n9,x"):          {first, "stopped line 3: a quote is misplaced or never closed"},
+		around("2\",\"b\n9,x\n\""):    {first, "stopped line 3: a quote is misplaced or never closed"},
+		around("2,\"b\n4,\"d\n9,x\""): {first, "stopped line 3: a quote is misplaced or never closed"},
 	})
+}
+
+// A payload whose quotes aren't escaped must not swallow the rows after it.
+func TestASplitPayloadEndsWithItsLine(t *testing.T) {
+	t.Parallel()
+	const table = "topic,event_id,timestamp,source,payload\n" + `a,1,2026-03-01,s,{"a":1,"b":2}` + "\na,2,2026-03-01,s,{}\n"
+	b := NewBatches(strings.NewReader(table), Options{KeepGoing: true})
+	for _, events := range []int{0, 1} {
+		v, err := b.value()
+		require.NoError(t, err)
+		require.Len(t, v.Events, events)
+	}
 }
 
 // Whatever the fields contain, a table that follows RFC 4180 arrives as written. So does one with
@@ -198,14 +210,14 @@ func TestRFC4180ArrivesAsWritten(t *testing.T) {
 // FuzzRows compares rowReader with encoding/csv, on texts without the carriage returns and byte
 // order marks that they treat differently.
 func FuzzRows(f *testing.F) {
-	for _, seed := range []string{"a,b\n1,2", "\"a\n\"\"b\",\n\n,", "a\"b", `"a"b`, `"a`} {
+	for _, seed := range []string{"a,b\n1,2", "\"a\n\"\"b\",\n\n,", "a\"b", `"a"b`, `"a`, "0\n\"0"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		text = strings.NewReplacer("\r", "r", byteOrderMark, "m").Replace(text)
 		theirs := csv.NewReader(strings.NewReader(text))
 		theirs.FieldsPerRecord = -1
-		for ours := (rowReader{text: plainText(text), separator: ","}); ; {
+		for ours := (&rowReader{text: plainText(text), separator: ","}); ; {
 			for ours.text.hasAt(ours.text.next, "\n") { // encoding/csv skips empty lines
 				ours.text.next++
 			}

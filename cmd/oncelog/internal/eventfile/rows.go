@@ -1,134 +1,109 @@
 package eventfile
 
 import (
+	"cmp"
+	"encoding/csv"
 	"errors"
 	"io"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
-// rowReader splits a text into rows and fields, as RFC 4180 describes. Package encoding/csv can't
-// be used, because it removes the carriage returns of line breaks within quotes.
+// rowReader splits a text into rows and fields with encoding/csv. That package only ends a line at LF, and turns CRLF
+// within quotes into LF. Payloads must keep their line breaks, so it gets each line with LF, and read puts the
+// original endings back. Don't copy or configure a rowReader after its first row, because its parser reads from it.
 type rowReader struct {
 	text      *text
 	separator string
 	// lazyQuotes keeps a quote that neither begins nor ends a field, even if it isn't doubled.
 	lazyQuotes bool
-	// trims removes the white space around each field, inside and outside of its quotes.
-	trims bool
+	// trims removes the white space around each field.
+	trims  bool
+	parser *csv.Reader
 
-	// The remaining fields describe the last row. rest is what is left of its current line.
-	fields []string
-	rest   string
-	lines  int
-	// hasLoneCR is set if a carriage return is outside quotes and doesn't end the line.
-	hasLoneCR bool
-	// hasBareQuote is set if a field without quotes around it contains one.
-	hasBareQuote bool
+	// The remaining fields describe the last row. line is its current line, of which the parser hasn't read unread.
+	line, unread string
+	endings      []string
 }
 
 // quoteError is a quote that RFC 4180 doesn't allow.
 type quoteError struct {
-	problem string
 	// open is set if the row may continue after the line with the error.
 	open bool
 }
 
-const spaceBeforeQuote = "a space comes before a field's opening quote"
-
-func (e *quoteError) Error() string {
-	if e.problem == spaceBeforeQuote {
-		return e.problem + "; remove the spaces after the separators, or add --trim"
-	}
-	return e.problem + "; put the whole field in quotes, and double each quote in it"
+func (*quoteError) Error() string {
+	return "a quote is misplaced or never closed; put the whole field in quotes and double each quote in it, " +
+		"or add --trim if spaces follow the separators"
 }
 
-// read returns the fields of the next row. They are valid until the next call. If a quoted field
-// has no end, read returns the fields up to that one with the error.
+// read returns the fields of the next row. With an error, it returns the fields that it has found.
 func (r *rowReader) read() ([]string, error) {
-	r.fields = r.fields[:0]
-	r.lines = 0
-	r.hasLoneCR = false
-	r.hasBareQuote = false
-	if err := r.nextLine(); err != nil {
-		return nil, err
+	if r.parser == nil {
+		r.parser = csv.NewReader(r)
+		r.parser.Comma, _ = utf8.DecodeRuneInString(r.separator)
+		r.parser.FieldsPerRecord = -1
+		r.parser.LazyQuotes = r.lazyQuotes
+		r.parser.TrimLeadingSpace = r.trims && !unicode.IsSpace(r.parser.Comma) // or it would drop empty fields
 	}
-	r.rest = strings.TrimLeft(r.rest, "\r"+byteOrderMark)
-	for more := true; more; {
-		var quoted, plain string
-		var isQuoted bool
+	r.endings = r.endings[:0]
+	fields, err := r.parser.Read()
+	if misplaced, ok := errors.AsType[*csv.ParseError](err); ok {
+		rest := r.line[min(misplaced.Column-1, len(r.line)):]
 		if r.trims {
-			r.rest = strings.TrimLeft(r.rest, " ")
+			rest = strings.ReplaceAll(rest, " ", "")
 		}
-		r.rest, isQuoted = strings.CutPrefix(r.rest, `"`)
-		if isQuoted {
-			var err error
-			if quoted, err = r.quoted(); err != nil {
-				return append(r.fields, ""), err
-			}
-		}
-		plain, r.rest, more = strings.Cut(r.rest, r.separator)
-		if !more {
-			plain = strings.TrimRight(plain, "\r\n")
-		}
-		r.hasLoneCR = r.hasLoneCR || strings.Contains(plain, "\r")
-		r.hasBareQuote = r.hasBareQuote || strings.Contains(plain, `"`)
-		if r.trims {
-			quoted, plain = strings.TrimSpace(quoted), strings.TrimSpace(plain)
-		}
-		switch {
-		case isQuoted && plain != "":
-			return nil, r.misplaced("a field continues after its closing quote")
-		case !r.lazyQuotes && plain != "" && strings.HasPrefix(strings.TrimLeft(plain, " "), `"`):
-			return nil, r.misplaced(spaceBeforeQuote)
-		case r.hasBareQuote && !r.lazyQuotes:
-			return nil, r.misplaced("a field contains a quote but doesn't begin with one")
-		}
-		r.fields = append(r.fields, quoted+plain)
+		last := strings.LastIndex(rest, r.separator+`"`)
+		return fields, &quoteError{open: last >= 0 && strings.Count(rest[last:], `"`)%2 == 1}
 	}
-	return r.fields, nil
+	endings := r.endings
+	for i, field := range fields {
+		parts := strings.Split(field, "\n")
+		for j := range len(parts) - 1 {
+			parts[j] += endings[0]
+			endings = endings[1:]
+		}
+		fields[i] = strings.Join(parts, "")
+		if r.trims {
+			fields[i] = strings.TrimSpace(fields[i])
+		}
+	}
+	return fields, err
+}
+
+// Read implements [io.Reader] for the parser, which only asks for a row's next line while a quote is open.
+func (r *rowReader) Read(p []byte) (int, error) {
+	if r.unread == "" {
+		if err := r.nextLine(); err != nil {
+			return 0, err
+		}
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
 }
 
 func (r *rowReader) nextLine() error {
+	// If a row's first quote is within a field, the row isn't quoted at all, and a separator has split a payload such
+	// as {"a":1,"b":2}.
+	before, _, _ := strings.Cut(r.line, `"`)
+	if r.lazyQuotes && len(r.endings) == 1 && !strings.HasSuffix(r.separator+before, r.separator) {
+		return &quoteError{}
+	}
 	line, err := r.text.readLine()
+	if errors.Is(err, io.EOF) && len(r.endings) > 0 {
+		return &quoteError{open: true}
+	}
 	if err != nil {
 		return err
 	}
-	r.rest = string(line)
-	r.lines++
-	return nil
-}
-
-// quoted reads a field from after its opening quote to after its closing quote.
-func (r *rowReader) quoted() (string, error) {
-	var field strings.Builder
-	for {
-		part, rest, isQuote := strings.Cut(r.rest, `"`)
-		field.WriteString(part)
-		r.rest = rest
-		switch {
-		case !isQuote && r.hasBareQuote:
-			// The row isn't quoted at all, and a separator has split a payload such as {"a":1,"b":2}.
-			return "", &quoteError{"a quote is never closed", false}
-		case !isQuote:
-			if err := r.nextLine(); errors.Is(err, io.EOF) {
-				return "", &quoteError{"a quote is never closed", true}
-			} else if err != nil {
-				return "", err
-			}
-		case strings.HasPrefix(rest, `"`):
-			field.WriteByte('"')
-			r.rest = rest[1:]
-		case r.lazyQuotes && rest != "" && rest[0] != '\r' && rest[0] != '\n' && !strings.HasPrefix(rest, r.separator):
-			field.WriteByte('"')
-		default:
-			return field.String(), nil
-		}
+	r.line = strings.TrimRight(string(line), "\r\n")
+	r.endings = append(r.endings, string(line[len(r.line):]))
+	if len(r.endings) == 1 {
+		// The parser would skip an empty line, and the text would lose the number of the row's first line.
+		r.line = cmp.Or(strings.TrimLeft(r.line, "\r"+byteOrderMark), `""`)
 	}
-}
-
-// misplaced returns the error for a quote in the field before rest.
-func (r *rowReader) misplaced(problem string) error {
-	rest := r.separator + r.rest
-	last := strings.LastIndex(rest, r.separator+`"`)
-	return &quoteError{problem, last >= 0 && strings.Count(rest[last:], `"`)%2 == 1}
+	r.unread = r.line + "\n"
+	return nil
 }

@@ -166,7 +166,7 @@ func TestTrimMakesPaddedTablesPlain(t *testing.T) {
 	const want = `{"customer":"Smith, J.","id":"1","note":""}{"customer":"acme","id":"2","note":"a  b"}`
 	for _, text := range []string{
 		"customer,id,note\n\"Smith, J.\",1,\nacme,2,a  b\n",
-		"customer, \"id\", note\r\n \"Smith, J.\" , 1, \r\n\" acme\", 2, a  b \r\n",
+		"customer, \"id\", note\r\n \"Smith, J.\", 1, \r\n\" acme\", 2, a  b \r\n",
 		"A title\ncustomer  | id | note\nSmith, J. | 1  |\nacme      | 2  | a  b\n",
 		"customer\tid\tnote\n Smith, J.\t 1\t\nacme\u00a0\t2\ta  b\n",
 	} {
@@ -177,7 +177,9 @@ func TestTrimMakesPaddedTablesPlain(t *testing.T) {
 	_, said := readWarned(Payloads{}, "customer, id\nacme, 1\n")
 	require.Contains(t, said, `id " 1" has white space at its start or end; add --trim`)
 	_, said = readWarned(Payloads{}, "id, customer\n1, \"Foo, Inc\"\n")
-	require.Contains(t, said, "line 2: a space comes before a field's opening quote; remove the spaces after the separators, or add --trim")
+	require.Regexp(t, "line 2: a quote is misplaced.*add --trim", said)
+	_, said = readWarned(Payloads{Trim: true}, "id,customer\n1,\"Foo, Inc\" \n")
+	require.Contains(t, said, "line 2: a quote is misplaced")
 	_, said = readWarned(Payloads{Trim: true}, `{"id":" 1"}`)
 	require.Contains(t, said, "the input is JSON")
 }

@@ -3,16 +3,14 @@ package textfile
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
@@ -27,16 +25,10 @@ const (
 	utf32Big    = "\x00\x00\xfe\xff"
 )
 
-// Reader reads a text in UTF-8. It keeps byte order marks and line endings.
-type Reader struct {
-	io.Reader
-	// WasUTF16 is set if the source is in UTF-16. Half a character then becomes the byte 0xff.
-	WasUTF16 bool
-}
-
-// NewReader returns the text in a source, which may be compressed with gzip or zstd, and may be in
-// UTF-16. It only waits for the first bytes of the source, so it works for a pipe that stays open.
-func NewReader(source io.Reader) (*Reader, error) {
+// NewReader returns the text in a source, which may be compressed with gzip or zstd. A byte order mark selects UTF-8 or
+// UTF-16, and is removed. Without a mark, fallback converts the text to UTF-8. NewReader only waits for the first bytes
+// of the source, so it works for a pipe that stays open.
+func NewReader(source io.Reader, fallback transform.Transformer) (io.Reader, error) {
 	for range maxLayers + 1 {
 		head, whole, err := sniff(source)
 		if err != nil {
@@ -58,14 +50,8 @@ func NewReader(source io.Reader) (*Reader, error) {
 			source = decompressor{plain, "zstd"}
 		case begins(utf32Little), begins(utf32Big):
 			return nil, errors.New("the input is UTF-32; save it as UTF-8")
-		case begins("\x00\x00"): // not UTF-16, but a log file that was truncated while it was open
-			return &Reader{Reader: whole}, nil
-		case begins("\xfe\xff"), begins("\x00"):
-			return &Reader{transform.NewReader(whole, fromUTF16{order: binary.BigEndian}), true}, nil
-		case begins("\xff\xfe"), len(head) > 1 && head[1] == 0:
-			return &Reader{transform.NewReader(whole, fromUTF16{order: binary.LittleEndian}), true}, nil
 		default:
-			return &Reader{Reader: whole}, nil
+			return transform.NewReader(whole, unicode.BOMOverride(fallback)), nil
 		}
 	}
 	return nil, fmt.Errorf("the input is compressed more than %d times; decompress it first", maxLayers)
@@ -79,8 +65,7 @@ func IsCompressed(data []byte) bool {
 // sniff returns the bytes that show how a source is encoded, and a reader of the whole source.
 func sniff(source io.Reader) (head string, whole *bufio.Reader, err error) {
 	buffered := bufio.NewReader(source)
-	// A line can be as short as two bytes, and the next one may take hours. So wait for more only if
-	// these two begin a longer signature.
+	// A line can be short, and the next one may take hours. So wait for more only if two bytes begin a longer signature.
 	first, err := buffered.Peek(2)
 	if two := string(first); two == zstdMagic[:2] || two == utf32Little[:2] || two == utf32Big[:2] {
 		first, err = buffered.Peek(4)
@@ -142,50 +127,4 @@ func compressionError(format string, err error) error {
 	}
 	return fmt.Errorf("the %s data can't be read: %w; if the file is corrupted, earlier lines may be wrong too",
 		format, err)
-}
-
-// fromUTF16 converts UTF-16 to UTF-8. Half a character becomes an invalid byte, so that its line is
-// rejected. The decoder of x/text would write U+FFFD, which the text itself may contain.
-type fromUTF16 struct {
-	transform.NopResetter
-	order binary.ByteOrder
-}
-
-// Transform implements [transform.Transformer].
-func (u fromUTF16) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
-	for read < len(src) {
-		rest := src[read:]
-		r, size := u.first(rest)
-		switch {
-		case r < 0 && len(rest) < 4 && !atEOF: // the other half may follow
-			return written, read, transform.ErrShortSrc
-		case len(dst)-written < utf8.UTFMax:
-			return written, read, transform.ErrShortDst
-		case r < 0:
-			dst[written] = 0xff
-			written++
-		default:
-			written += utf8.EncodeRune(dst[written:], r)
-		}
-		read += size
-	}
-	return written, read, nil
-}
-
-// first returns the first character in src and its size. Half a character is -1.
-func (u fromUTF16) first(src []byte) (r rune, size int) {
-	if len(src) < 2 {
-		return -1, 1
-	}
-	r = rune(u.order.Uint16(src))
-	if !utf16.IsSurrogate(r) {
-		return r, 2
-	}
-	if len(src) >= 4 {
-		r = utf16.DecodeRune(r, rune(u.order.Uint16(src[2:])))
-		if r != utf8.RuneError {
-			return r, 4
-		}
-	}
-	return -1, 2
 }

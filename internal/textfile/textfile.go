@@ -11,7 +11,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"unicode/utf8"
+
+	"golang.org/x/text/transform"
 )
 
 // maxFileBytes limits the memory for a file that was named by mistake, such as a backup.
@@ -42,7 +43,7 @@ func Read(file string) ([]byte, error) {
 // The error is an [ErrTooLarge] if the text has more than limit bytes.
 func ReadAll(source io.Reader, limit int) ([]byte, error) {
 	const byteOrderMark = "\ufeff"
-	r, err := NewReader(source)
+	r, err := NewReader(source, transform.Nop)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +57,8 @@ func ReadAll(source io.Reader, limit int) ([]byte, error) {
 	switch {
 	case len(raw) == room || len(text) > limit:
 		return nil, fmt.Errorf("%w: it has more than %d KiB", ErrTooLarge, limit>>10)
-	case r.WasUTF16 && !utf8.Valid(text):
-		return nil, errors.New("the input is UTF-16 and contains half a character; save it as UTF-8")
+	case bytes.IndexByte(text[:min(len(text), 2)], 0) >= 0: // A secret would otherwise become another one, in silence.
+		return nil, errors.New("the input has a zero byte, like UTF-16 without a byte order mark; save it as UTF-8")
 	case len(text) == 0:
 		return []byte{}, nil // To a caller, nil may mean that there is no file.
 	case !bytes.Contains(text, []byte("\n")): // Old Macs end a line with CR.

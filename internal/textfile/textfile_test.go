@@ -28,7 +28,7 @@ func TestTheLimitAppliesToTheText(t *testing.T) {
 	text, err = ReadAll(strings.NewReader(""), 3)
 	require.NoError(t, err)
 	require.NotNil(t, text)
-	for _, data := range []string{"abcd", "\ufeff\ufeffabc", gzipped(t, strings.Repeat("a", 1e5))} {
+	for _, data := range []string{"abcd", "\ufeff\ufeff\ufeffabc", gzipped(t, strings.Repeat("a", 1e5))} {
 		_, err := ReadAll(strings.NewReader(data), 3)
 		require.ErrorIs(t, err, ErrTooLarge)
 	}
@@ -42,7 +42,6 @@ func TestRead(t *testing.T) {
 		"UTF-16, little endian": "\xff\xfeg\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n\x00",
 		"two marks":             "\ufeff\ufeffgröße\r\n",
 		"a doubled CR":          "größe\r\r\n",
-		"UTF-16 without a mark": "g\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n\x00",
 		"joined gzip files":     gzipped(t, "grö") + gzipped(t, "") + gzipped(t, "ße\r\n"),
 		"UTF-16, big endian":    "\xfe\xff\x00g\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n",
 	} {
@@ -55,6 +54,8 @@ func TestRead(t *testing.T) {
 			require.Equal(t, "größe\r\n", string(text))
 		})
 	}
-	_, err := Read(filepath.Join(t.TempDir(), "none"))
+	_, err := ReadAll(strings.NewReader("g\x00r\x00"), 100)
+	require.ErrorContains(t, err, "UTF-16 without a byte order mark; save it as UTF-8")
+	_, err = Read(filepath.Join(t.TempDir(), "none"))
 	require.ErrorIs(t, err, os.ErrNotExist)
 }

@@ -45,16 +45,15 @@ func savedForms(t *testing.T, text string) map[string]string {
 	t.Helper()
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string]string{
-		"CRLF":                  crlf,
-		"CR":                    strings.ReplaceAll(text, "\n", "\r"),
-		"doubled CR":            strings.ReplaceAll(text, "\n", "\r\r\n"),
-		"no last line ending":   strings.TrimSuffix(text, "\n"),
-		"blank lines":           "\n" + text + " \n\n",
-		"byte order mark":       "\ufeff" + crlf,
-		"UTF-16":                encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), crlf),
-		"UTF-16, big endian":    encoded(t, unicode.UTF16(unicode.BigEndian, unicode.UseBOM), text),
-		"UTF-16 without a mark": encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), text),
-		"gzip":                  gzipped(t, text),
+		"CRLF":                crlf,
+		"CR":                  strings.ReplaceAll(text, "\n", "\r"),
+		"doubled CR":          strings.ReplaceAll(text, "\n", "\r\r\n"),
+		"no last line ending": strings.TrimSuffix(text, "\n"),
+		"blank lines":         "\n" + text + " \n\n",
+		"byte order mark":     "\ufeff" + crlf,
+		"UTF-16":              encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), crlf),
+		"UTF-16, big endian":  encoded(t, unicode.UTF16(unicode.BigEndian, unicode.UseBOM), text),
+		"gzip":                gzipped(t, text),
 	}
 }
 
@@ -136,6 +135,11 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			}
 			wide := encoded(t, utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), c.clean)
 			assert.Contains(t, doWithFile(t, c.line, wide), "is UTF-32; save it as UTF-8")
+			unmarked := encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), c.clean)
+			assert.Contains(t, doWithFile(t, c.line, unmarked), "UTF-16 without a byte order mark")
+			if strings.HasPrefix(c.line, "publish") {
+				assert.Equal(t, withoutWaits(want), withoutWaits(doWithFile(t, c.line+" --encoding utf-16le", unmarked)))
+			}
 			assert.Contains(t, doWithFile(t, c.line, gzipped(t, c.clean)[:12]), "the gzip data is truncated")
 			for content, says := range c.mistakes {
 				got := doWithFile(t, c.line, content)

@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/oncelog/oncelog"
 )
 
@@ -56,6 +58,8 @@ type Options struct {
 	Payloads *Payloads
 	// DateOrder applies to tables, and to [Payloads.Time].
 	DateOrder DateOrder
+	// Encoding applies to a text without a byte order mark. If it's nil, the text is in UTF-8.
+	Encoding encoding.Encoding
 	// KeepGoing skips invalid lines where possible, instead of ending at the first one.
 	KeepGoing bool
 	// Unbatched returns each event immediately, for a person who types them.

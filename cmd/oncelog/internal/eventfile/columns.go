@@ -97,13 +97,10 @@ func checkEventColumns(columns []string) error {
 	return nil
 }
 
-var (
-	errNoEventColumns = errors.New(`is neither an event nor the names of its columns; events are JSON, ` +
-		`as "oncelog events --output json" prints them, or CSV whose first line is ` +
-		`topic,event_id,timestamp,source,payload; for other tables, use --topic with --event-id-from, ` +
-		`or with --rows if they have no ids`)
-	errNotUTF8 = errors.New(`is not UTF-8; save the file as "CSV UTF-8"`)
-)
+var errNoEventColumns = errors.New(`is neither an event nor the names of its columns; events are JSON, ` +
+	`as "oncelog events --output json" prints them, or CSV whose first line is ` +
+	`topic,event_id,timestamp,source,payload; for other tables, use --topic with --event-id-from, ` +
+	`or with --rows if they have no ids`)
 
 // eventInRow returns the event in a row that has all its fields.
 func eventInRow(r row, parseTime timeParser) (e oncelog.Event, err error) {

@@ -70,7 +70,7 @@ func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
 		}
 	}
 	if err != nil {
-		invalid := &LineError{Line: t.line, Err: t.cause(t.held[:t.next], err)}
+		invalid := &LineError{Line: t.line, Err: err}
 		if c.schema.found(c.columns) == 0 {
 			return nil, noHeaderError{invalid}
 		}
@@ -249,7 +249,6 @@ func (c *csvReader) malformed(err error, ends bool) error {
 // invalid returns the error for the current row.
 func (c *csvReader) invalid(err error, skippable bool) error {
 	t := c.rows.text
-	err = t.cause(t.held[:t.next], err)
 	if len(c.rows.endings) > 1 {
 		err = fmt.Errorf("%w; the row continues to line %d", err, t.line+len(c.rows.endings)-1)
 	}

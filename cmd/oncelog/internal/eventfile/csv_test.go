@@ -140,6 +140,13 @@ func TestKeepGoingInATable(t *testing.T) {
 	})
 }
 
+func TestAnOpenQuoteAfterASpaceStopsATable(t *testing.T) {
+	t.Parallel()
+	rows := rowReader{text: plainText("\"a\" , \"b\n9,x\"\n"), separator: ",", trims: true}
+	_, err := rows.read()
+	require.Equal(t, &quoteError{open: true}, err)
+}
+
 // A payload whose quotes aren't escaped must not swallow the rows after it.
 func TestASplitPayloadEndsWithItsLine(t *testing.T) {
 	t.Parallel()
@@ -195,7 +202,7 @@ func TestRFC4180ArrivesAsWritten(t *testing.T) {
 		}
 		text := pick("", byteOrderMark) + strings.Join(lines, ending) + pick("", ending)
 		if random.IntN(4) == 0 {
-			text = inUTF16(t, unicode.LittleEndian, unicode.IgnoreBOM, text)
+			text = inUTF16(t, unicode.LittleEndian, unicode.UseBOM, text)
 		}
 		got := []map[string]string{}
 		for _, outcome := range outcomes(iotest.OneByteReader(strings.NewReader(text))) {

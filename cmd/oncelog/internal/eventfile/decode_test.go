@@ -44,12 +44,11 @@ func TestWhatIsNotText(t *testing.T) {
 func TestUTF16(t *testing.T) {
 	t.Parallel()
 	in := func(text string) string { return inUTF16(t, unicode.BigEndian, unicode.IgnoreBOM, text) }
-	const half, says = "\xd8\x00", "the input is UTF-16 and contains half a character"
+	const half = "\xd8\x00"
 	requireOutcomes(t, map[string][]string{
-		in("id,of\n1,\ufffd𝄞"):                     {"{\"id\":\"1\",\"of\":\"\ufffd𝄞\"}"},
-		in("id,of\n1,a\n2") + half + in(",b\n3,c"): {first, "skipped line 3: " + says, third},
-		in(`{"id":"`) + half + in("\"}\n"+third):   {"skipped line 1: " + says, third},
-		in("id,of\n1,a\n2,b") + "\x00":             {first, "skipped line 3: " + says},
+		in("\ufeffid,of\n1,\ufffd𝄞"):                     {"{\"id\":\"1\",\"of\":\"\ufffd𝄞\"}"},
+		in("\ufeffid,of\n1,a\n2") + half + in(",b\n3,c"): {first, "skipped line 3: id \"2\ufffd\" has a character that was lost", third},
+		in("\ufeffid,of\n1,a") + half + in("\n"):         {"{\"id\":\"1\",\"of\":\"a\ufffd\"}"},
 	})
 }
 

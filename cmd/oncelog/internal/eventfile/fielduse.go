@@ -51,19 +51,21 @@ func (u *fieldUse) warnIfUnused(w *warnings) {
 
 // CheckFields returns an error if a log file has JSON lines, but none with a usable value in the fields
 // that IDs or Time name. It only reads until it has found these values, which is usually one line.
-func (p *Payloads) CheckFields(source io.Reader, order DateOrder) error {
-	dates := newDates(source, Options{Payloads: p, DateOrder: order}, new(warnings))
-	t, err := decode(source)
+func (p *Payloads) CheckFields(source io.Reader, o Options) error {
+	o.Payloads = p
+	dates := newDates(source, o, new(warnings))
+	t, err := decode(source, o.Encoding)
 	if err != nil {
 		return err
 	}
-	r := newLineReader(t, p.with(dates.parse), new(warnings))
+	o.Payloads = p.with(dates.parse)
+	r := newLineReader(t, o, new(warnings))
 	for r.ids.used == 0 || r.times.used == 0 {
 		_, err := r.read()
 		if errors.Is(err, io.EOF) {
 			return r.wrapper.explain(errors.Join(r.ids.unusedError(), r.times.unusedError()))
 		}
-		if invalid, ok := errors.AsType[*LineError](err); ok && !invalid.Skippable {
+		if invalid, ok := errors.AsType[*LineError](err); err != nil && (!ok || !invalid.Skippable) {
 			break // Publishing reports this error, after the lines before it.
 		}
 	}

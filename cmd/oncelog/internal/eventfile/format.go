@@ -24,7 +24,7 @@ type timeParser func(string) (time.Time, error)
 
 // open detects whether a source contains JSON or a table, and returns its reader.
 func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (eventReader, error) {
-	t, err := decode(source)
+	t, err := decode(source, o.Encoding)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 		t.acceptsUnfinished = func(line int) bool { return o.Payloads.acceptsUnfinished(line, w) }
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
-		return newLineReader(t, o.Payloads, w), nil
+		return newLineReader(t, o, w), nil
 	}
 	if t.hasAt(0, byteOrderMark) {
 		t.drop(len(byteOrderMark))
@@ -47,6 +47,10 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 		schema = newTable(o.Payloads, w).schema()
 	}
 	asJSON := func() (eventReader, error) {
+		// In UTF-16, a zero byte follows the opening bracket. The rest of a JSON line may take hours to arrive.
+		if t.hasAt(1, "\x00") {
+			return nil, errors.New("the input isn't UTF-8; " + adviceOnUTF16)
+		}
 		switch isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; {
 		case o.Payloads == nil || isBlank:
 		case o.Payloads.Rows:
@@ -77,7 +81,7 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 	// can't be read, and never decide it.
 	if head := t.held[:min(len(t.held), 512)]; bytes.IndexByte(head, 0) >= 0 || errors.Is(err, errControl) {
 		if kind := http.DetectContentType(head); !strings.HasPrefix(kind, "text/") {
-			return nil, fmt.Errorf("the input is not text but %s; save it as JSON or CSV", kind)
+			return nil, fmt.Errorf("the input is not text but %s; save it as JSON or CSV, or %s", kind, adviceOnUTF16)
 		}
 	}
 	return nil, err

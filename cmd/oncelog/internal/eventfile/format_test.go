@@ -76,7 +76,6 @@ order,8,2026-03-01 10:15:31,shop,{}
 		"byte order mark":     "\ufeff" + lines,
 		"UTF-16":              inUTF16(t, unicode.LittleEndian, unicode.UseBOM, tabs),
 		"UTF-16, big endian":  inUTF16(t, unicode.BigEndian, unicode.UseBOM, lines),
-		"UTF-16 without mark": inUTF16(t, unicode.LittleEndian, unicode.IgnoreBOM, table),
 		"Windows":             strings.ReplaceAll(lines, "\n", "\r\n\r\n"),
 		"old Mac":             strings.ReplaceAll(lines, "\n", "\r"),
 		"table of an old Mac": strings.ReplaceAll(table, "\n", "\r"),
@@ -94,7 +93,7 @@ func TestFormsThatAreRefused(t *testing.T) {
 	const event = `{"topic":"a","event_id":"1","timestamp":"2026-03-01","source":"s","payload":{}}`
 	for text, says := range map[string]string{
 		"PK\x03\x04\x14\x00":                      "the input is not text but application/zip; save it as JSON or CSV",
-		"{\x00\x00\xd8}\x00":                      "UTF-16 and contains half a character, so two ids could become one",
+		"{\x00\x00\xd8}\x00":                      "for UTF-16 without a byte order mark, add --encoding utf-16le",
 		"<html>":                                  `line 1: "<html>" is neither an event nor the names of its columns`,
 		"\n1;2;3":                                 `line 2: "1;2;3" is neither an event nor the names of its columns`,
 		"topic,event_id,timestamp,source\n":       `line 1: there is no column with the name "payload"`,
@@ -104,13 +103,13 @@ func TestFormsThatAreRefused(t *testing.T) {
 		header + good + "a,1.2E+17,,,":            `line 3: event_id "1.2E+17" is a number that a spreadsheet has shortened`,
 		header + good + "a,1.23456789e+17,,,":     `line 3: event_id "1.23456789e+17" is a number that a spreadsheet has shortened`,
 		header + "a, 1,2026-03-01,s,{}":           `line 2: event_id " 1" has white space at its start or end`,
-		header + "a,1,2026-03-01,M\xfcller,{}":    `line 2: source "M\xfcller" is not UTF-8; save the file as "CSV UTF-8"`,
+		header + "a,1,2026-03-01,M\xfcller,{}":    `line 2: source "M\xfcller" is not UTF-8; for a file from Excel on Windows, add --encoding windows-1252`,
 		header + "a,1,2026-03-01,s,{'a':1}":       `line 2: payload "{'a':1}" isn't a JSON object: not I-JSON: '\'' where a name in quotes should be at byte 1`,
 		header + `a,1,2026-03-01,s,{"a":1,"b":2}`: "line 2: 6 fields for 5 columns",
 		header + ",1,2026-03-01,s,{}":             "line 2: not an event: /topic must not be empty",
 		event + "\n\n" + event + event[:20]:       "line 3: the input ends within an event",
 		event + "\n\n{'topic'":                    "line 3: not JSON: ",
-		event + "\n{\n\"a\":\"\xff\"}":            "line 3: not I-JSON: invalid UTF-8",
+		event + "\n{\n\"a\":\"\xff\"}":            "line 3: is not UTF-8",
 		event + "\n\n" + event[:1] + `"tpoic":1}`: "line 3: not an event: /tpoic is not a field of an event",
 		gzipped(t, event+"\n"+event)[:60]:         "the gzip data is truncated",
 	} {

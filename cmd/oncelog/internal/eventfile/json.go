@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -177,7 +178,10 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	if kind := value.Kind(); kind != '{' && kind != '[' && (a == nil || a.elements == 1 && a.line == line) {
 		j.broken = &brokenValue{lastLine: line}
 	}
-	return Batch{}, &LineError{line, j.leadingWrapper().explain(t.cause(value, err)), true}
+	if !utf8.Valid(value) {
+		err = errNotUTF8
+	}
+	return Batch{}, &LineError{line, j.leadingWrapper().explain(err), true}
 }
 
 // leadingWrapper returns the current value if that's the input's first one and a wrapper, or else nil.
@@ -210,8 +214,6 @@ func (j *jsonReader) syntaxError(err error) error {
 		err = fmt.Errorf("not JSON: %w", syntax.Err)
 		if t.hasAt(at, "\n") || t.hasAt(at, "\r") {
 			err = errCutShort
-		} else if t.wasUTF16 && t.hasAt(at, "\xff") {
-			err = errHalfCharacter
 		}
 	}
 	first := t.lineAt(start)

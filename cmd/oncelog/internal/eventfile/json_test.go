@@ -29,7 +29,7 @@ func TestKeepGoingInJSON(t *testing.T) {
 	}
 	for line, says := range map[string]string{
 		`{"of":"b"}`:         "id is missing",
-		"{\"id\":\"\xff\"}":  "not I-JSON: invalid UTF-8",
+		"{\"id\":\"\xff\"}":  "is not UTF-8",
 		"\xff":               "not JSON",
 		"\x00\x00":           "not JSON",
 		`{"id":"2`:           "not JSON: the line ends within an event",

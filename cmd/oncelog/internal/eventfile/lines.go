@@ -28,7 +28,8 @@ import (
 type lineReader struct {
 	text *text
 	*Payloads
-	hash [sha256.Size]byte
+	options Options
+	hash    [sha256.Size]byte
 	// ids and times follow whether the lines have the fields that the flags name.
 	ids, times fieldUse
 	warnings   *warnings
@@ -37,9 +38,9 @@ type lineReader struct {
 	wrapper *wrapper
 }
 
-func newLineReader(t *text, p *Payloads, w *warnings) *lineReader {
+func newLineReader(t *text, o Options, w *warnings) *lineReader {
 	return &lineReader{
-		text: t, Payloads: p, hash: sha256.Sum256([]byte(p.Source)), warnings: w,
+		text: t, Payloads: o.Payloads, options: o, hash: sha256.Sum256([]byte(o.Payloads.Source)), warnings: w,
 		ids:   fieldUse{flag: "--event-id-from", instead: "a hash as its event_id"},
 		times: fieldUse{flag: "--timestamp-from", instead: "the current time"},
 	}
@@ -65,10 +66,18 @@ func (r *lineReader) read() (Batch, error) {
 		if err != nil {
 			return Batch{}, &LineError{Line: number, Err: err}
 		}
-		// After logrotate's copytruncate, a file can begin with a run of zeros.
-		line = bytes.TrimPrefix(bytes.TrimLeft(line, "\x00"), []byte(byteOrderMark))
+		// A line loses one mark, and decoding has already removed the first line's.
+		if number > 1 || line[0] == 0 {
+			// After logrotate's copytruncate, a file can begin with a run of zeros.
+			line = bytes.TrimPrefix(bytes.TrimLeft(line, "\x00"), []byte(byteOrderMark))
+		}
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
+		}
+		if !r.begun {
+			if err := r.options.checkFirstLine(line); err != nil {
+				return Batch{}, err
+			}
 		}
 		r.warnOfWrapper()
 		untimed := r.times.unused

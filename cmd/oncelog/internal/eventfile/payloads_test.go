@@ -112,7 +112,7 @@ func TestPayloadsThatAreRefused(t *testing.T) {
 		"id,id\n1,2":                     `line 1: there are two columns with the name "id"`,
 		"id,of\n1,a\n,b":                 "line 3: /id is empty",
 		"id,of\n1.2E+17,a":               `line 2: id "1.2E+17" is a number that a spreadsheet has shortened`,
-		"id,of\n1,M\xfcller":             `line 2: of "M\xfcller" is not UTF-8; save the file as "CSV UTF-8"`,
+		"id,of\n1,M\xfcller":             `line 2: of "M\xfcller" is not UTF-8; for a file from Excel on Windows, add --encoding windows-1252`,
 		"id,of\n1,a,b":                   "line 2: 3 fields for 2 columns",
 		"id,of\n1,a\n2,\"b\n3,c\n":       "line 3: a quote is misplaced or never closed",
 		"{\"id\":1}\n{\"id\":2,}":        "line 2: not JSON: ",

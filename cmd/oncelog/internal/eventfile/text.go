@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/internal/textfile"
 )
 
 // LineError explains why a line of the input can't be published.
@@ -25,11 +23,7 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
-var (
-	errLongEvent     = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
-	errHalfCharacter = errors.New("the input is UTF-16 and contains half a character, so two ids could become one; " +
-		"save it as UTF-8")
-)
+var errLongEvent = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
 
 // byteOrderMark begins many files from Windows. Where files were joined, it's in the middle too.
 const byteOrderMark = "\ufeff"
@@ -39,8 +33,7 @@ const byteOrderMark = "\ufeff"
 type text struct {
 	source io.Reader
 	// err is the error that ended the source, usually io.EOF.
-	err      error
-	wasUTF16 bool
+	err error
 	// loneCR is set if a carriage return ends a line even without a line feed, as on old Macs.
 	loneCR bool
 	// acceptsUnfinished, if set, decides whether readLine returns a last line that has no line break.
@@ -52,15 +45,6 @@ type text struct {
 	// offset and line are the place of held[0] in the input.
 	offset int64
 	line   int
-}
-
-// decode returns the text in a source, which may be compressed and may be in UTF-16.
-func decode(source io.Reader) (*text, error) {
-	plain, err := textfile.NewReader(source)
-	if err != nil {
-		return nil, err
-	}
-	return &text{source: plain, wasUTF16: plain.WasUTF16, loneCR: true, line: 1}, nil
 }
 
 // fill reads more of the source. It fails if the text holds more than fits into a request.
@@ -187,13 +171,4 @@ func (t *text) lineAt(i int) int {
 		line += count("\r") - count("\r\n") - count("\r\r\n")
 	}
 	return line
-}
-
-// cause returns the reason why a part of the text is invalid. That's usually err, but advice about
-// UTF-8 would confuse someone whose file is in UTF-16.
-func (t *text) cause(part []byte, err error) error {
-	if t.wasUTF16 && !utf8.Valid(part) {
-		return errHalfCharacter
-	}
-	return err
 }

@@ -30,8 +30,10 @@ func publishInput(
 	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output)}
 	p.progress = console.NewProgressLine(c, o.Output == cli.OutputJSON)
 	p.rewrites.HasTimestamps = o.timestampFrom != ""
-	how := eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder)}
-	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
+	how, err := o.readOptions(payloads)
+	if err != nil {
+		return err
+	}
 	if len(args) == 1 && args[0] != "-" {
 		f, err := os.Open(args[0])
 		if err != nil && strings.HasPrefix(args[0], "{") {

@@ -88,6 +88,19 @@ func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
 	return err
 }
 
+// readOptions returns how to read an input. If payloads is set, the input contains only payloads.
+func (o *publishOptions) readOptions(payloads *eventfile.Payloads) (how eventfile.Options, err error) {
+	how = eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder)}
+	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
+	if o.encoding == "" {
+		return how, nil
+	}
+	if how.Encoding, err = eventfile.ParseEncoding(o.encoding); err != nil {
+		return how, cli.Usagef("--encoding %q: %w", o.encoding, err)
+	}
+	return how, nil
+}
+
 // parseFields parses the values of a flag that names fields of the payloads.
 func parseFields(flag string, names ...string) (fields []eventfile.Field, err error) {
 	for _, name := range names {
@@ -116,5 +129,5 @@ func checkLogFile(input io.Reader, how eventfile.Options) error {
 	if err != nil {
 		return err
 	}
-	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start), how.DateOrder)
+	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start), how)
 }

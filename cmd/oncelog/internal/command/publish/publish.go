@@ -38,6 +38,8 @@ type publishOptions struct {
 	eventIDFrom   []string
 	timestampFrom string
 	dateOrder     string
+	// encoding applies to an input without a byte order mark.
+	encoding string
 	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
 	numbers, booleans []string
 	decimal           string
@@ -130,6 +132,8 @@ If a table or a log file is still being written, add --whole-lines.`,
 			case o.event.Topic != "" && o.keepGoing:
 				return cli.Usagef("--keep-going is for several events; " +
 					"with --topic, name the field that identifies each, as in --event-id-from /order_id")
+			case o.event.Topic != "" && o.encoding != "":
+				return cli.Usagef("--encoding is for several events: leave it out, or add --event-id-from, --rows or --lines")
 			case o.event.Topic != "":
 				return publishOne(cmd.Context(), c, o, args)
 			case o.event.EventID != "" || o.event.Source != "" || o.timestamp != "":
@@ -156,7 +160,7 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		case "limit":
 			words = append(words, "--limit", flagtype.Join(o.limits...))
 		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "trim",
-			"date-order", "rows", "any-order", "whole-lines":
+			"date-order", "encoding", "rows", "any-order", "whole-lines":
 			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
@@ -188,6 +192,7 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flags.BoolVar(&o.trim, "trim", false, "remove the spaces around each cell of a table")
+	flags.StringVar(&o.encoding, "encoding", "", "encoding of a file without a byte order mark, such as windows-1252 (default UTF-8)")
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
 	o.decimal = ""

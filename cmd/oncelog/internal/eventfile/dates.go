@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -24,68 +21,14 @@ const (
 
 var orderNames = map[DateOrder]string{DayFirst: "the day first", MonthFirst: "the month first"}
 
-// localDate is a timestamp whose year comes last, such as 14.11.2026 or 11/14/2026 3:05 PM.
-type localDate struct {
-	text          string
-	first, second int
-	// clock is the time of day and the zone as in ISO 8601, or "".
-	year, clock string
-}
-
-var localDateForm = regexp.MustCompile(`^(\d\d?)[./-](\d\d?)[./-](\d{4}|\d\d)` +
-	`(?:,?[ T]+(\d\d?)(:[\d:.,]+)(?:\pZ?((?i:[AP]M))\b)?(.*))?$`)
-
-func parseLocalDate(text string) (d localDate, ok bool) {
-	parts := localDateForm.FindStringSubmatch(strings.TrimSpace(text))
-	if parts == nil {
-		return d, false
-	}
-	number := func(i int) int {
-		n, _ := strconv.Atoi(parts[i]) // it has only digits
-		return n
-	}
-	d = localDate{text: parts[0], first: number(1), second: number(2), year: parts[3]}
-	if parts[4] == "" {
-		return d, true
-	}
-	hour := number(4)
-	switch half := strings.ToUpper(parts[6]); {
-	case half == "AM" && hour == 12:
-		hour = 0
-	case half == "PM" && hour < 12:
-		hour += 12
-	}
-	d.clock = fmt.Sprintf("T%02d%s%s", hour, parts[5], parts[7])
-	return d, true
-}
-
-func (d localDate) in(order DateOrder) (time.Time, error) {
-	day, month := d.first, d.second
-	if order == MonthFirst {
-		day, month = month, day
-	}
-	if short, err := time.Parse("06", d.year); err == nil {
-		d.year = short.Format("2006")
-	}
-	return oncelog.ParseTimestamp(fmt.Sprintf("%s-%02d-%02d%s", d.year, month, day, d.clock))
-}
-
-func (d localDate) isPossible() bool {
-	_, errDay := d.in(DayFirst)
-	_, errMonth := d.in(MonthFirst)
-	return errDay == nil || errMonth == nil
-}
-
 // evidence has, for each order, the first date that is only valid in that order.
 type evidence map[DateOrder]string
 
 func (e evidence) add(d localDate) {
-	_, errDay := d.in(DayFirst)
-	_, errMonth := d.in(MonthFirst)
-	switch {
-	case errDay == nil && errMonth != nil && e[DayFirst] == "":
+	switch day, month := d.fits(DayFirst), d.fits(MonthFirst); {
+	case day && !month && e[DayFirst] == "":
 		e[DayFirst] = d.text
-	case errMonth == nil && errDay != nil && e[MonthFirst] == "":
+	case month && !day && e[MonthFirst] == "":
 		e[MonthFirst] = d.text
 	}
 }
@@ -127,7 +70,10 @@ func (d *dates) parse(text string) (time.Time, error) {
 	if !ok {
 		return at, err
 	}
-	if len(date.year) == 4 && !date.isPossible() { // --date-order wouldn't help
+	if date.isClear {
+		return oncelog.ParseTimestamp(date.iso(DayFirst))
+	}
+	if len(date.year) == 4 && !date.fits(DayFirst) && !date.fits(MonthFirst) { // --date-order wouldn't help
 		return at, errors.New("is not a valid date, whether it begins with the day or with the month")
 	}
 	if len(date.year) == 2 && d.options.DateOrder == "" {
@@ -139,7 +85,7 @@ func (d *dates) parse(text string) (time.Time, error) {
 	if err != nil {
 		return at, orderError{err}
 	}
-	return date.in(order)
+	return oncelog.ParseTimestamp(date.iso(order))
 }
 
 // survey collects the evidence of a whole file. It only runs once a date needs it, so other files are read once.

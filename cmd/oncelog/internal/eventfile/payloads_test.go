@@ -81,18 +81,19 @@ func TestPayloads(t *testing.T) {
 // correctly or refused with its cause.
 func TestDatesOfSpreadsheets(t *testing.T) {
 	t.Parallel()
-	for _, day := range []string{"2026-03-01", "2026/03/01", "2026-03-01 00:00", "1 Mar 2026", "01-Mar-2026 00:00:00", "March 1, 2026", "1772323200"} {
+	for _, day := range []string{"2026-03-01", "2026/03/01", "2026-03-01 00:00", "1 Mar 2026", "01-Mar-2026 00:00:00", "March 1, 2026", "Mar 1, 2026 12:00 AM", "20260301", "20260301000000", "1 March 2026 at 1:00 +01:00", "1772323200"} {
 		events, err := readPayloads(t, "id;at\r\n1;"+day, "at", "id")
 		require.NoError(t, err)
 		require.Equal(t, time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC), events[0].Timestamp, day)
 	}
 	for day, says := range map[string]string{
-		"3/1/2026":            "could begin with the day or with the month",
-		"01.03.2026":          "could begin with the day or with the month",
-		"46082":               "could be a date or a Unix time",
-		"1,77232E+12":         "is a Unix time that was shortened",
-		"1-Mar-26":            "is not a timestamp",
-		"2026-03-01 12:00 AM": `ends with " AM"`,
+		"3/1/2026":                "could begin with the day or with the month",
+		"01.03.2026":              "could begin with the day or with the month",
+		"46082":                   "could be a date or a Unix time",
+		"1,77232E+12":             "is a Unix time that was shortened",
+		"Mar 1, 2026 3:05 PM PST": `ends with " PST"`,
+		"1-Mar-26":                "is not a timestamp",
+		"2026-03-01 12:00 AM":     `ends with " AM"`,
 	} {
 		_, err := readPayloads(t, "id;at\r\n1;"+day, "at", "id")
 		require.ErrorContains(t, err, `line 2: at "`+day+`" `+says)

@@ -1,12 +1,6 @@
 package eventfile
 
-import (
-	"regexp"
-	"strings"
-	"time"
-
-	"github.com/oncelog/oncelog"
-)
+import "time"
 
 // trendRows is how many rows are searched for times. After these, only the columns that have had one are read.
 const trendRows = 100
@@ -60,53 +54,6 @@ func (t *trend) add(cell string) {
 		t.falls++
 	}
 	t.last = at
-}
-
-func timeIn(cell string, order DateOrder) (time.Time, bool) {
-	if at, ok := parseOtherTime(cell); ok {
-		return at, true
-	}
-	if at, err := oncelog.ParseTimestamp(cell); err == nil {
-		// Any amount passes for a Unix time, but hardly for one of this century.
-		return at, at.Year()/100 == 20 || !isPlainNumber(strings.TrimSpace(cell))
-	}
-	date, ok := parseLocalDate(cell)
-	if !ok {
-		return time.Time{}, false
-	}
-	at, err := date.in(order)
-	return at, err == nil
-}
-
-// otherTimeForm matches a date such as 20260314, Mar 14, 2026 or 14-MAR-2026, and the time of day after it.
-var otherTimeForm = regexp.MustCompile(`(?i)^(20\d{6}|[a-z]{3,9} \d\d?,? \d{4}|\d\d?[ -][a-z]{3,9}[ -]\d{4})` +
-	`(?:(?:,? | at |T)?(\d\d?:\d\d(?::\d\d)?|\d{6})\pZ?([AP]M)?)?(?:$|[ Z+-])`)
-
-var (
-	otherDateLayouts  = []string{"20060102", "Jan 2 2006", "January 2 2006", "2 Jan 2006", "2 January 2006"}
-	otherClockLayouts = []string{"", "15:04", "15:04:05", "150405", "3:04PM", "3:04:05PM"}
-	withPlainSpaces   = strings.NewReplacer(",", "", "-", " ").Replace
-)
-
-// parseOtherTime parses the times that downloads have, but --timestamp-from doesn't accept. It ignores their zone,
-// which hardly affects their order.
-func parseOtherTime(cell string) (time.Time, bool) {
-	parts := otherTimeForm.FindStringSubmatch(strings.TrimSpace(cell))
-	if parts == nil {
-		return time.Time{}, false
-	}
-	date, isDate := parseAny(otherDateLayouts, withPlainSpaces(parts[1]))
-	clock, isClock := parseAny(otherClockLayouts, parts[2]+strings.ToUpper(parts[3]))
-	return clock.AddDate(date.Year(), int(date.Month())-1, date.Day()-1), isDate && isClock
-}
-
-func parseAny(layouts []string, text string) (time.Time, bool) {
-	for _, layout := range layouts {
-		if at, err := time.Parse(layout, text); err == nil {
-			return at, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // descending returns the name of a column whose times descend, or "".

@@ -62,6 +62,29 @@ func (m DecimalMark) read(cell string) string {
 	return number + exponent
 }
 
+// These forms match an amount such as - $20.00 or 12,50 €.
+var (
+	leadingCurrency  = regexp.MustCompile(`^([-+−]?)\pZ?(\p{Sc})\pZ*(.+)$`)
+	trailingCurrency = regexp.MustCompile(`^([-+−]?)\pZ?(.+?)\pZ*(\p{Sc})$`)
+)
+
+func isCurrency(r rune) bool { return unicode.Is(unicode.Sc, r) }
+
+// cutCurrency returns a cell without its currency sign, and that sign or "".
+func cutCurrency(cell string) (amount, currency string) {
+	if !strings.ContainsFunc(cell, isCurrency) {
+		return cell, ""
+	}
+	cell = strings.TrimSpace(cell)
+	if parts := leadingCurrency.FindStringSubmatch(cell); parts != nil {
+		return parts[1] + parts[3], parts[2]
+	}
+	if parts := trailingCurrency.FindStringSubmatch(cell); parts != nil {
+		return parts[1] + parts[2], parts[3]
+	}
+	return cell, ""
+}
+
 func isNotDigit(r rune) bool { return r < '0' || r > '9' }
 
 // parse returns the JSON number in a cell of a column of numbers. pointMayGroup is set if the file may
@@ -81,7 +104,7 @@ func (m DecimalMark) parse(cell string, pointMayGroup bool) (string, error) {
 	case point != "" || comma != "":
 		return "", fmt.Errorf("is only a number with --decimal %s", other)
 	}
-	return "", errors.New("is not a number; format the column as a plain number, without a unit or a currency")
+	return "", errors.New("is not a number; format the column as a plain number, without a unit")
 }
 
 // mayBeNumber is a quick test that spares most cells the patterns.
@@ -114,7 +137,7 @@ func misreading(cell string, pointMayGroup bool) (problem string, mark DecimalMa
 		return skipped, DecimalPoint
 	}
 	// Accountants put negative amounts in parentheses.
-	isUnit := func(r rune) bool { return unicode.Is(unicode.Sc, r) || strings.ContainsRune("%()-", r) }
+	isUnit := func(r rune) bool { return isCurrency(r) || strings.ContainsRune("%()-", r) }
 	bare := strings.TrimFunc(cell, isUnit)
 	if bare != cell && DecimalPoint.read(bare)+DecimalComma.read(bare) != "" {
 		return skipped, 0

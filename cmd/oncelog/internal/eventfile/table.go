@@ -24,13 +24,15 @@ type table struct {
 	// spaced has the columns whose spaces a warning has mentioned.
 	spaced        map[string]bool
 	isTimeChecked bool
+	// currencies has the first currency sign in each of the Numbers.
+	currencies map[string]string
 	// chain and trends are set at the first row of a table without ids.
 	chain  *rowChain
 	trends *trends
 }
 
 func newTable(p *Payloads, w *warnings) *table {
-	return &table{Payloads: p, warnings: w, spaced: make(map[string]bool)}
+	return &table{Payloads: p, warnings: w, spaced: make(map[string]bool), currencies: make(map[string]string)}
 }
 
 func (t *table) schema() *schema {
@@ -225,7 +227,7 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 	pointMayGroup := r.separator == ";" || t.hasDecimalCommas
 	switch {
 	case includes(t.Numbers, column):
-		number, err := t.Decimal.parse(cell, pointMayGroup)
+		number, err := t.numberIn(column, cell, pointMayGroup)
 		if err == nil && isID && number != cell {
 			// Otherwise, a run with the flag would store the rows of a run without it again.
 			err = errors.New("would become another event_id as a number; leave this column out of --numbers")
@@ -241,6 +243,20 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 		t.warnAboutNumber(r.line, column, cell, pointMayGroup)
 	}
 	return jsontext.AppendQuote(dst, cell)
+}
+
+// numberIn returns the JSON number in a cell of the Numbers.
+func (t *table) numberIn(column, cell string, pointMayGroup bool) (string, error) {
+	amount, currency := cutCurrency(cell)
+	number, err := t.Decimal.parse(amount, pointMayGroup)
+	if err != nil || currency == "" {
+		return number, err
+	}
+	t.currencies[column] = cmp.Or(t.currencies[column], currency)
+	if first := t.currencies[column]; first != currency {
+		return "", fmt.Errorf("can't be summed with the column's amounts in %s; give each currency its own column or table", first)
+	}
+	return number, nil
 }
 
 // booleans has the words that spreadsheets and databases write, in lowercase.

@@ -73,6 +73,11 @@ func TestColumnsOfNumbers(t *testing.T) {
 		{DecimalComma, ";", "-0,10", "-0.10"},
 		{DecimalComma, "\t", "1.200.000,5", "1200000.5"},
 		{DecimalComma, ";", "1\u202f200,50", "1200.50"},
+		{0, ",", "- $20.00", "-20.00"},
+		{0, ",", "$-1,020.00", "-1020.00"},
+		{0, ",", "£7.40", "7.40"},
+		{DecimalComma, ";", "-1.212,50\u00a0€", "-1212.50"},
+		{DecimalComma, ";", " € 12,50 ", "12.50"},
 	} {
 		got, said := readWarned(Payloads{Numbers: fieldsOf("n"), Decimal: c.mark}, oneCell(c.separator, c.cell))
 		assert.Equal(t, `{"id":"1","n":`+c.want+`}`, got+said, c.cell)
@@ -87,7 +92,10 @@ func TestColumnsOfNumbers(t *testing.T) {
 		{DecimalPoint, ";", "1,20", "is only a number with --decimal comma"},
 		{DecimalComma, ";", "0.10", "is only a number with --decimal point"},
 		{DecimalComma, ";", "01.03.2026", "is not a number"},
-		{DecimalComma, ";", "5,00 €", "is not a number; format the column as a plain number"},
+		{DecimalComma, ";", "5,00 kg", "is not a number; format the column as a plain number"},
+		{0, ",", "$5 €", "is not a number"},
+		{0, ",", "-$-5", "is not a number"},
+		{0, ",", "$", "is not a number"},
 		{0, ",", "-", "is not a number"},
 		{0, ",", "#N/A", "is not a number"},
 	} {
@@ -95,6 +103,13 @@ func TestColumnsOfNumbers(t *testing.T) {
 		assert.Empty(t, got, c.cell)
 		assert.Contains(t, said, `line 2: n "`+c.cell+`" `+c.says)
 	}
+}
+
+func TestAColumnHasOneCurrency(t *testing.T) {
+	t.Parallel()
+	got, said := readWarned(Payloads{Numbers: fieldsOf("a", "b")}, "id,a,b\n1,$1,£2\n2,0,£3\n3,€4,£5")
+	require.Equal(t, `{"id":"1","a":1,"b":2}{"id":"2","a":0,"b":3}`, got) //nolint:testifylint // These are two JSON values.
+	require.Contains(t, said, `line 4: a "€4" can't be summed with the column's amounts in $`)
 }
 
 func TestColumnsWithTypes(t *testing.T) {

@@ -192,7 +192,8 @@ func TestATableMeetsASchema(t *testing.T) {
 	publish := "publish FILE -t usage --event-id-from id --targets " + url
 	const table = "id;tokens;price\nr1;1.200;0,10\n"
 	said := doWithFile(t, publish, table)
-	require.Contains(t, said, `warning: line 2: tokens "1.200" counts as 1.2 in totals`)
+	require.Contains(t, said, `line 2: tokens "1.200" counts as 1.2 in totals`)
+	said = doWithFile(t, publish+" --as-is", table)
 	require.Contains(t, said, "/payload/tokens: must be an integer; a table's cells are strings, "+
 		"unless you add --numbers price,tokens")
 	require.NotContains(t, doWithFile(t, publish, `{"id":"r1","tokens":"1"}`), "--numbers")

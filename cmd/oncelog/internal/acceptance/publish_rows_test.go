@@ -32,8 +32,8 @@ func TestPublishATableWithoutIDs(t *testing.T) {
 	want(totals, cli.ExitGood, before)
 
 	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme\n")
-	want(publish+" --rows", cli.ExitFailed, "stored 1, duplicates 3, conflicts 0", `line 6: 1 field for 2 columns`)
-	want(publish+" --rows --keep-going", cli.ExitFailed, "line 6: ", "can't skip this row")
+	want(publish+" --rows", cli.ExitFailed, "nothing was published", `line 6: 1 field for 2 columns`)
+	want(publish+" --rows --keep-going", cli.ExitFailed, "stored 1, duplicates 3, conflicts 0", "line 6: ", "can't skip this row")
 	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme,1\n")
 	want(publish+" --rows", cli.ExitGood, "stored 1, duplicates 4, conflicts 0")
 
@@ -56,7 +56,7 @@ func TestPublishATableWhoseNewestRowsComeFirst(t *testing.T) {
 	publish := "publish -t usage --rows --any-order " + file
 
 	save("2026-11-02,1\n2026-11-02,1\n2026-11-01,3\n")
-	want("publish -t plain --rows "+file, cli.ExitGood, "stored 3", "column day descend", "--any-order", "a new topic")
+	want("publish -t plain --rows "+file, cli.ExitFailed, "nothing was published", "column day descend", "--any-order", "a new topic")
 	require.NotContains(t, want(publish, cli.ExitGood, "stored 3"), "warning")
 
 	// The next download has a new day and another equal row, but no longer the oldest day.

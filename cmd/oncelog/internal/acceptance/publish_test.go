@@ -147,7 +147,11 @@ func TestKeepGoing(t *testing.T) {
 		input := event("a", "1") + bad + event("a", last)
 		f := do(t, input, "publish", target)
 		require.Equal(t, cli.ExitFailed, f.status)
-		require.Regexp(t, `line 2: .*; to skip such lines, add --keep-going\n`, f.err)
+		advice := "; to skip such lines, add --keep-going"
+		if i == 0 { // Skipping would drop a valid event.
+			advice = "add --encoding windows-1252, or else name its encoding"
+		}
+		require.Regexp(t, "line 2: .*"+advice+"\n", f.err)
 		require.Equal(t, cli.ExitFailed, do(t, "", "get", target, "a", last).status)
 
 		f = do(t, input, "publish", target, "--keep-going")

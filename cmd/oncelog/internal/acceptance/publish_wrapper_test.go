@@ -23,7 +23,7 @@ const (
 	trail        = `{"Records":[` + trailRecords + "]}\n"
 )
 
-func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
+func TestPublishStopsAtAWrapper(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
 	publish := func(input, flags string) result {
@@ -38,64 +38,39 @@ func TestPublishNamesTheArrayInAWrapper(t *testing.T) {
 	const (
 		byID     = "publish -t trail --event-id-from eventID"
 		lines    = "publish -t trail --lines"
-		page     = `{"next":null,"tags":[{"a":1}],"Records":[` + trailRecords + `],"count":2}` + "\n"
 		indented = "{\n  \"Records\": [\n    " + trailRecords + "\n  ]\n}\n"
-		complete = `{"topic":"trail","event_id":"e1","source":"aws","timestamp":"2026-12-01T10:00:00Z","payload":{}}`
-		order    = `{"items":[{"sku":"a"}],"order":"o1"}` + "\n"
 	)
-	for _, c := range []struct {
-		name, input, flags string
-		status             int
-	}{
-		{"complete events", trail, "publish", cli.ExitFailed},
-		{"complete events and other members", `{"count":1,"Records":[` + complete + `]}`, "publish", cli.ExitFailed},
-		{"payloads", trail, byID, cli.ExitFailed},
-		{"skipped", trail, byID + " --keep-going", cli.ExitFailed},
-		{"indented", "\ufeff" + indented, byID, cli.ExitFailed},
-		{"other members", page, byID, cli.ExitFailed},
-		{"several pages", page + page, byID, cli.ExitFailed},
-		{"many pages", strings.Repeat(page, 1000), byID, cli.ExitFailed},
-		{"a large page", `{"next":null,` + above(oncelog.MaxPayloadBytes)[1:], byID, cli.ExitFailed},
-		{"too large for a payload", above(oncelog.MaxPayloadBytes), byID, cli.ExitFailed},
-		{"too large for a request", above(oncelog.MaxBodyBytes + 16<<20), byID, cli.ExitFailed},
-		{"lines", trail + trail, lines, cli.ExitGood},
-		{"indented lines", "\ufeff\n" + indented, lines, cli.ExitGood},
-		{"lines with ids", page, lines + " --event-id-from eventID", cli.ExitFailed},
-		{"a line that is too large", above(oncelog.MaxPayloadBytes), lines, cli.ExitFailed},
+	for _, c := range []struct{ name, input, flags string }{
+		{"complete events", trail, "publish"},
+		{"payloads", trail, byID},
+		{"skipped", trail, byID + " --keep-going"},
+		{"indented", "\ufeff" + indented, byID},
+		{"too large for a payload", above(oncelog.MaxPayloadBytes), byID},
+		{"too large for a request", above(oncelog.MaxBodyBytes + 16<<20), byID},
+		{"lines", trail + trail, lines},
+		{"indented lines", "\ufeff\n" + indented, lines},
+		{"lines with ids", trail, lines + " --event-id-from eventID"},
+		{"a line that is too large", above(oncelog.MaxPayloadBytes), lines},
 	} {
 		got := publish(c.input, c.flags)
-		assert.Equal(t, c.status, got.status, c.name)
-		assert.Equal(t, 1, strings.Count(got.err, `the array "Records" as an event, pipe the JSON through: jq -c '.Records[]'`+"\n"),
-			"%s: %s", c.name, got.err)
+		assert.Equal(t, cli.ExitFailed, got.status, c.name)
+		assert.Equal(t, 1, strings.Count(got.err, "pipe the JSON through: jq -c '.[][]'\n"), "%s: %s", c.name, got.err)
 		assert.NotContains(t, got.err, "--keep-going", c.name)
 	}
+	assert.Empty(t, good(t, "", "events", "--json", "--targets", url))
 
-	for _, input := range []string{order, `{"Records":[]}`, `{"Records":[1]}`, `{"eventID":"e9"}` + "\n" + trail} {
+	for _, input := range []string{
+		`{"items":[{"sku":"a"}],"order":"o1"}`, `{"Records":[]}`, `{"Records":[1]}`, `{"eventID":"e9"}` + "\n" + trail,
+		`{"eventID":null,"items":[{"eventID":"sku1"}]}`,
+	} {
 		assert.Regexp(t, "add --keep-going\n$", publish(input, byID).err, input)
-		assert.NotContains(t, publish(input, lines).err, "jq", input)
+		assert.Equal(t, cli.ExitGood, publish(input, lines).status, input)
 	}
-	const (
-		withID    = `{"eventID":"o2","items":[{"eventID":"sku2","at":"2026-12-01"}]}` + "\n"
-		withoutID = `{"items":[{"eventID":"sku1"}],"total":3}` + "\n"
-		failure   = `{"errors":[{"code":1}]}` + "\n"
-	)
-	for _, input := range []string{`{"eventID":null,"items":[{"eventID":"sku1"}]}`, withID, withoutID + withID, failure + withID} {
-		assert.Regexp(t, "add --keep-going\n$", publish(input, byID+" --timestamp-from at").err, input)
-		assert.NotContains(t, publish(input, lines+" --event-id-from eventID").err, "jq -c '.", input)
+	assert.Contains(t, publish(`{"next":null,"Records":[`+trailRecords+`]}`, byID).err, "the fields are Records, next")
+	assert.Contains(t, publish(`{"errors":[{"code":1}]}`+"\n"+`{"eventID":"o2"}`, byID+" --keep-going --as-is").err, "stored 1,")
+	for _, flags := range []string{lines, "publish -t whole"} {
+		assert.Equal(t, cli.ExitGood, publish(trail, flags+" --event-id-from /Records/0/eventID").status, flags)
 	}
-	assertNoAdvice := func(input string) {
-		assert.NotContains(t, publish(input, byID).err, "jq -c '.", input)
-		assert.NotContains(t, publish(input, lines+" --event-id-from eventID").err, "jq -c '.", input)
-	}
-	assertNoAdvice(failure + failure + withID)
-	assertNoAdvice(withoutID + withoutID + withID)
-	for _, flaw := range []string{"\"name\":\"M\xfcller\"}", `"user":1,"user":1}`, `"total":NaN}`, `"cut sho`} {
-		flawed := `{"eventID":"o1","items":[{"eventID":"sku1"}],` + flaw + "\n"
-		assertNoAdvice(flawed + flawed)
-	}
-	assert.NotContains(t, publish(failure+`{"status":"ok"}`+"\n", lines).err, "jq")
-	assert.NotContains(t, publish(strings.ReplaceAll(withID, ",", ",\n"), lines+" --event-id-from eventID").err, ".items[]")
-	assert.NotContains(t, publish(trail, lines+" --event-id-from /Records/0/eventID").err, "jq")
 }
 
 func TestLookingForAWrapperDecidesNoOrderOfDates(t *testing.T) {

@@ -27,13 +27,18 @@ func NewProgressLine(c *Console, printsEach bool) ProgressLine {
 
 // Show updates the line each second. It leaves the cursor at its beginning, so that whatever is
 // printed next replaces it.
-func (l *ProgressLine) Show(events Number) {
+func (l *ProgressLine) Show(events Number) { l.show("", events) }
+
+// ShowChecked is Show for events that are only checked so far.
+func (l *ProgressLine) ShowChecked(events Number) { l.show("checked ", events) }
+
+func (l *ProgressLine) show(prefix string, events Number) {
 	if l.terminal == nil || time.Since(l.told) < time.Second {
 		return
 	}
 	l.told = time.Now()
 	rate := Number(float64(events) / time.Since(l.begun).Seconds())
-	_, _ = fmt.Fprintf(l.terminal, "\x1b[K%s events, %s per second\r", events, rate)
+	_, _ = fmt.Fprintf(l.terminal, "\x1b[K%s%s events, %s per second\r", prefix, events, rate)
 }
 
 // Clear makes room for another text.

@@ -3,7 +3,6 @@ package eventfile
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -20,10 +19,10 @@ type Batch struct {
 	// Skipped has the invalid lines among the events, with [Options.KeepGoing]. A batch may have
 	// nothing else.
 	Skipped []*LineError
-	// Warnings describe events that are valid, but probably not what their author meant. Each kind of
-	// warning appears once per input. A batch that comes with an error can have warnings too.
+	// Warnings explain how the input was read. Each kind of warning appears once per input. A batch that comes
+	// with an error can have warnings too.
 	Warnings []string
-	// LacksTime is set if a line of a log file has no usable [Payloads.Time], and so has the current time.
+	// LacksTime is set if an event's timestamp isn't from its payload, although the input contains only payloads.
 	LacksTime bool
 	// whole is set if the events are an array, which is published as a whole or not at all.
 	whole bool
@@ -56,27 +55,36 @@ func (b *Batch) takeFirst() Batch {
 type Options struct {
 	// Payloads is set if the text contains only payloads.
 	Payloads *Payloads
-	// DateOrder applies to tables, and to [Payloads.Time].
+	// DateOrder and Zone apply to tables, and to [Payloads.Time]. Without a Zone, a time that has no offset is
+	// doubtful, and in UTC.
 	DateOrder DateOrder
+	Zone      *time.Location
+	// AsIs accepts all doubts, and only takes timestamps from [Payloads.Time].
+	AsIs bool
 	// Encoding applies to a text without a byte order mark. If it's nil, the text is in UTF-8.
 	Encoding encoding.Encoding
 	// KeepGoing skips invalid lines where possible, instead of ending at the first one.
 	KeepGoing bool
 	// Unbatched returns each event immediately, for a person who types them.
 	Unbatched bool
+
+	// seenDates is what a [FirstPass] has found.
+	seenDates evidence
 }
 
 // Batches reads events from a text and groups them into requests.
 type Batches struct {
-	source  io.Reader
-	options Options
-	input   eventReader // reads source, and is set once its first bytes are available
-	// warnings are what input has noticed since the last value.
-	warnings warnings
+	source   io.Reader
+	options  Options
+	input    eventReader // reads source, and is set once its first bytes are available
+	findings findings
+	dates    *dates
 	// most is how many single events go into one request. pause is how long the first of them waits
 	// for others.
 	most  int
 	pause time.Duration
+	// awaitsTrend is set until the first request, if the order of the rows matters.
+	awaitsTrend bool
 	// read has the contents of the text, in order.
 	read chan value
 	// pending is an array or an error that follows single events. Next returns the single events
@@ -87,6 +95,10 @@ type Batches struct {
 // maxBatchBytes is the size of the payloads that completes a request. A node accepts bodies of up
 // to 32 MiB.
 const maxBatchBytes = 4 << 20
+
+// trendPause is how long the first row of a pipe waits for the rows that show the table's order. A live source may take
+// hours to write them.
+const trendPause = 2 * time.Second
 
 // value is one event, an array of them, or an error.
 type value struct {
@@ -100,6 +112,9 @@ func NewBatches(source io.Reader, o Options) *Batches {
 	if o.Unbatched {
 		b.most = 1
 	}
+	b.findings.asIs = o.AsIs
+	b.dates = newDates(o, &b.findings)
+	b.awaitsTrend = o.Payloads != nil && o.Payloads.Rows && !o.Payloads.AnyOrder && !o.AsIs
 	return b
 }
 
@@ -128,18 +143,25 @@ func (b *Batches) Next(ctx context.Context) (singles Batch, err error) {
 		b.pending = nil
 		return v.Batch, v.err
 	}
+	pause := b.pause
+	if b.awaitsTrend {
+		pause = trendPause
+		b.awaitsTrend = false
+	}
 	var due <-chan time.Time
 	for size := 0; singles.len() < b.most && size < maxBatchBytes; {
 		select {
 		case v := <-b.read:
-			switch {
+			switch doubts, isDoubt := errors.AsType[*DoubtError](v.err); {
+			case isDoubt && doubts.isAboutAllRows:
+				return Batch{Warnings: append(singles.Warnings, v.Warnings...)}, v.err
 			case singles.len() == 0 && (v.whole || v.err != nil):
 				return v.Batch, v.err
 			case v.whole || v.err != nil:
 				b.pending = &v
 				return singles, nil
 			case due == nil:
-				due = time.After(b.pause)
+				due = time.After(pause)
 			}
 			singles.add(v.Batch)
 			for i := range v.Events {
@@ -157,60 +179,49 @@ func (b *Batches) Next(ctx context.Context) (singles Batch, err error) {
 	return singles, nil
 }
 
-// value reads one event, an array of events, or a line to skip.
-func (b *Batches) value() (v Batch, err error) {
-	if b.input == nil {
-		dates := newDates(b.source, b.options, &b.warnings)
-		if b.input, err = open(b.source, b.options, &b.warnings, dates.parse); err != nil {
-			return Batch{}, err
+// value is readValue for a pass that publishes. It stops before the first doubtful event.
+func (b *Batches) value() (Batch, error) {
+	v, err := b.readValue()
+	if err != nil || b.findings.doubts.each != nil {
+		if doubts := b.findings.finish(); doubts != nil {
+			v, err = Batch{}, errors.Join(doubts, ignoreEOF(err))
 		}
 	}
-	v, err = b.input.read()
+	v.Warnings = b.findings.takeWarnings()
+	return v, err
+}
+
+// open sets the input, unless that's already done.
+func (b *Batches) open() (err error) {
+	if b.input == nil {
+		b.input, err = open(b.source, b.options, &b.findings, b.dates)
+	}
+	return err
+}
+
+// readValue reads one event, an array of events, or a line to skip.
+func (b *Batches) readValue() (Batch, error) {
+	if err := b.open(); err != nil {
+		return Batch{}, err
+	}
+	v, err := b.input.read()
 	invalid, ok := errors.AsType[*LineError](err)
-	if ok && errors.As(err, new(orderError)) {
+	if !ok {
+		v.LacksTime = v.LacksTime || len(v.Events) > 0 && b.dates.areUnused()
+		return v, err
+	}
+	// Skipping would drop all of the input's dates, or all events in a wrapper.
+	if errors.As(err, new(orderError)) || errors.Is(err, errWrapper) && !b.options.AsIs {
 		invalid.Skippable = false
 	}
-	if ok && invalid.Skippable && b.options.KeepGoing {
-		v, err = Batch{Skipped: []*LineError{invalid}}, nil
+	if invalid.Skippable && b.options.KeepGoing {
+		return Batch{Skipped: []*LineError{invalid}}, nil
 	}
-	v.Warnings = b.warnings.take()
-	return v, err
+	return Batch{}, err
 }
 
 // IsTable reports whether the text is a table of payloads. Call it only after Next has returned events.
 func (b *Batches) IsTable() bool {
 	_, isCSV := b.input.(*csvReader)
 	return isCSV && b.options.Payloads != nil
-}
-
-// warnings collects the warnings about an input. People ignore a warning that repeats for each line, so
-// it keeps only the first about each subject.
-type warnings struct {
-	subjects map[string]bool
-	pending  []string
-}
-
-func (w *warnings) has(subject string) bool { return w.subjects[subject] }
-
-func (w *warnings) add(subject, format string, args ...any) {
-	if w.has(subject) {
-		return
-	}
-	if w.subjects == nil {
-		w.subjects = make(map[string]bool)
-	}
-	w.subjects[subject] = true
-	w.pending = append(w.pending, fmt.Sprintf(format, args...))
-}
-
-// say adds a warning that is its own subject.
-func (w *warnings) say(format string, args ...any) {
-	w.add(fmt.Sprintf(format, args...), format, args...)
-}
-
-// take returns the warnings that are new since the last call.
-func (w *warnings) take() []string {
-	taken := w.pending
-	w.pending = nil
-	return taken
 }

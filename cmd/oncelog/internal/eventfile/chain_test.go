@@ -21,7 +21,7 @@ bye",3
 // readChained returns the ids and the payloads of a table without ids.
 func readChained(p Payloads, text string) (ids, payloads []string, err error) {
 	p.Topic, p.Source, p.Rows = "usage", "machine", true
-	b := NewBatches(strings.NewReader(text), Options{Payloads: &p})
+	b := NewBatches(strings.NewReader(text), Options{Payloads: &p, AsIs: true})
 	for {
 		v, err := b.value()
 		if errors.Is(err, io.EOF) {
@@ -122,29 +122,22 @@ func TestATableWithoutIDsNeedsAClearHeader(t *testing.T) {
 	require.Equal(t, []string{`{"Price, EUR":1.50,"2026":"x"}`}, payloads)
 }
 
-func TestJoinedDownloadsThatOverlapWarn(t *testing.T) {
+func TestJoinedDownloadsThatOverlapAreDoubtful(t *testing.T) {
 	t.Parallel()
 	const header = "call,usd\n"
 	for text, want := range map[string]string{
-		"a,1\nb,2\n" + header + "c,3\nb,2\na,1\n":     "line 6 repeats a row",
-		"a,1\n" + header + "b,2\n" + header + "a,1\n": "line 6 repeats a row",
+		"a,1\nb,2\n" + header + "c,3\nb,2\na,1\n":     "line 6: the row repeats one",
+		"a,1\n" + header + "b,2\n" + header + "a,1\n": "line 6: the row repeats one",
 		"a,1\na,1\n" + header + "b,2\nb,2\n":          "",
 	} {
-		p := Payloads{Topic: "usage", Source: "machine", Rows: true, AnyOrder: true}
-		b := NewBatches(strings.NewReader(header+text), Options{Payloads: &p})
-		var all Batch
-		for v, err := b.value(); !errors.Is(err, io.EOF); v, err = b.value() {
-			require.NoError(t, err)
-			all.add(v)
-		}
-		for i, id := range chainedIDs(t, p, header+strings.ReplaceAll(text, header, "")) {
-			require.Equal(t, id, all.Events[i].EventID, "a header changes no id")
-		}
+		p := Payloads{Rows: true, AnyOrder: true}
+		require.Equal(t, chainedIDs(t, p, header+strings.ReplaceAll(text, header, "")), chainedIDs(t, p, header+text),
+			"a header changes no id")
+		said := checked(p, header+text)
 		if want == "" {
-			require.Empty(t, all.Warnings)
+			require.Empty(t, said)
 			continue
 		}
-		require.Len(t, all.Warnings, 1, text)
-		require.Regexp(t, want+".*load each download on its own", all.Warnings[0])
+		require.Regexp(t, "^"+want+".*load each download on its own\n.*--as-is$", said)
 	}
 }

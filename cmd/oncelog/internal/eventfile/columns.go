@@ -21,30 +21,27 @@ type schema struct {
 	// check returns an error if the columns can't be used.
 	check func(columns []string) error
 	event func(row) (oncelog.Event, error)
-	// end, if set, is called after the last row.
-	end func()
 	// lazyQuotes allows quotes that aren't escaped.
 	lazyQuotes bool
 	// trims removes the white space around each field.
 	trims bool
 	// respell implements spelledAs. It is only set if flags name the columns.
-	respell func(columns []string, w *warnings) *schema
+	respell func(columns []string, found *findings) *schema
 }
 
-// spelledAs returns a schema that has its names in the same case as these columns, and tells w which
+// spelledAs returns a schema that has its names in the same case as these columns, and tells found which
 // names differ.
-func (s *schema) spelledAs(columns []string, w *warnings) *schema {
+func (s *schema) spelledAs(columns []string, found *findings) *schema {
 	if s.respell == nil {
 		return s
 	}
-	return s.respell(columns, w)
+	return s.respell(columns, found)
 }
 
 // row is a row of a table that has a field for each column.
 type row struct {
 	columns, fields []string
 	separator       string
-	line            int
 	// part is the number of repeated headers before the row, as in files that were joined.
 	part uint32
 }
@@ -66,14 +63,14 @@ var (
 )
 
 // eventSchema describes a table that has a column for each field of an event.
-func eventSchema(parseTime timeParser) *schema {
+func eventSchema(d *dates) *schema {
 	return &schema{
 		required: eventColumns,
 		name: func(heading string) string {
 			return strings.ReplaceAll(strings.ToLower(strings.TrimSpace(heading)), " ", "_")
 		},
 		check: checkEventColumns,
-		event: func(r row) (oncelog.Event, error) { return eventInRow(r, parseTime) },
+		event: func(r row) (oncelog.Event, error) { return eventInRow(r, d) },
 		// The quotes in a payload may not be escaped. If that causes a mix-up, the row has too few
 		// fields, or the payload isn't JSON.
 		lazyQuotes: true,
@@ -103,7 +100,7 @@ var errNoEventColumns = errors.New(`is neither an event nor the names of its col
 	`or with --rows if they have no ids`)
 
 // eventInRow returns the event in a row that has all its fields.
-func eventInRow(r row, parseTime timeParser) (e oncelog.Event, err error) {
+func eventInRow(r row, d *dates) (e oncelog.Event, err error) {
 	for i, field := range r.fields {
 		switch r.columns[i] {
 		case "topic":
@@ -113,7 +110,7 @@ func eventInRow(r row, parseTime timeParser) (e oncelog.Event, err error) {
 		case "source":
 			e.Source, err = nameInField(field)
 		case "timestamp":
-			e.Timestamp, err = parseTime(field)
+			e.Timestamp, err = d.parse(field)
 		case "payload":
 			if !utf8.ValidString(field) {
 				err = errNotUTF8

@@ -42,7 +42,7 @@ var usualSeparators = []string{",", ";", "\t", "|"}
 var separatorLine = regexp.MustCompile(`^\x{feff}?"?sep=([^"\r\n])"?[,;\t|]*\s*$`)
 
 // newCSVReader reads the header, which has the names of the columns.
-func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
+func newCSVReader(t *text, s *schema, found *findings) (*csvReader, error) {
 	c := &csvReader{rows: rowReader{text: t, trims: s.trims}, schema: s}
 	separators := usualSeparators
 	for {
@@ -66,7 +66,7 @@ func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
 			return nil, ambiguous
 		}
 		if h != nil {
-			err = c.useHeader(h, w)
+			err = c.useHeader(h, found)
 		}
 	}
 	if err != nil {
@@ -163,9 +163,6 @@ func (c *csvReader) read() (Batch, error) {
 			}
 			return Batch{}, c.malformed(err, !malformed.open)
 		}
-		if errors.Is(err, io.EOF) && c.schema.end != nil {
-			c.schema.end()
-		}
 		if err != nil {
 			return Batch{}, c.failure(err)
 		}
@@ -197,7 +194,7 @@ func (c *csvReader) read() (Batch, error) {
 				return Batch{}, c.invalid(fmt.Errorf("%.40q is in a column without a name", field), true)
 			}
 		}
-		event, err := c.schema.event(row{c.columns, fields, c.rows.separator, t.line, c.part})
+		event, err := c.schema.event(row{c.columns, fields, c.rows.separator, c.part})
 		if err != nil {
 			return Batch{}, c.invalid(err, true)
 		}

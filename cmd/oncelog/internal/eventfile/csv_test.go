@@ -20,10 +20,10 @@ func byID() *Payloads {
 	return &Payloads{Topic: "t", Source: "s", IDs: []Field{{"id", []string{"id"}}}}
 }
 
-// outcomes reads payloads with KeepGoing. It returns each payload, "skipped" with each skipped line,
+// outcomes reads payloads with KeepGoing and AsIs. It returns each payload, "skipped" with each skipped line,
 // and "stopped" with the error that ends the input.
 func outcomes(source io.Reader) (all []string) {
-	b := NewBatches(source, Options{Payloads: byID(), KeepGoing: true})
+	b := NewBatches(source, Options{Payloads: byID(), KeepGoing: true, AsIs: true})
 	for {
 		v, err := b.value()
 		if errors.Is(err, io.EOF) {

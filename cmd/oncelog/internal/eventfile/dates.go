@@ -3,11 +3,16 @@ package eventfile
 import (
 	"errors"
 	"fmt"
-	"io"
-	"math"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // DateOrder determines how to read a date such as 01/02/2026. If it's "", the input's dates must show their order.
@@ -36,76 +41,150 @@ func (e evidence) add(d localDate) {
 // orderError means that the order of an input's dates is unknown. No line can be skipped to get past it.
 type orderError struct{ error }
 
-// dates parses the timestamps of one input, whose dates all have the same order.
+// dates finds and parses the timestamps of one input, whose dates all have the same order.
 type dates struct {
 	options  Options
-	warnings *warnings
-	// again reads the input from its start. It's nil for a pipe, and after the survey.
-	again io.Reader
-	seen  evidence
+	findings *findings
+	seen     evidence
+	// isSurvey is set in a first pass, which only decides the order at its end. needsOrder is its first date that
+	// needs one, and hasOthers is set once a timestamp hasn't.
+	isSurvey   bool
+	needsOrder *LineError
+	hasOthers  bool
+	// mayImply is set until the first payload has decided implied, which then takes the place of [Payloads.Time].
+	mayImply bool
+	implied  []Field
 }
 
-// newDates must be called before anything is read from source.
-func newDates(source io.Reader, o Options, w *warnings) *dates {
-	d := &dates{options: o, warnings: w, seen: evidence{}}
-	file, ok := source.(interface {
-		io.ReaderAt
-		io.Seeker
-	})
-	if !ok {
-		return d
-	}
-	if start, err := file.Seek(0, io.SeekCurrent); err == nil {
-		d.again = io.NewSectionReader(file, start, math.MaxInt64-start)
-	}
+const adviceOnNow = "to give the events the current time instead, add --timestamp now"
+
+func newDates(o Options, found *findings) *dates {
+	d := &dates{options: o, findings: found, seen: evidence{}}
+	maps.Copy(d.seen, o.seenDates)
+	p := o.Payloads
+	d.mayImply = p != nil && !p.Lines && len(p.Time) == 0 && p.Timestamp.IsZero() && !o.AsIs
 	return d
 }
 
+// imply takes the timestamps from the field "timestamp", in any case, if the first payload has a valid one.
+func (d *dates) imply(payload []byte) {
+	if !d.mayImply {
+		return
+	}
+	d.mayImply = false
+	var members map[string]jsontext.Value
+	_ = json.Unmarshal(payload, &members) // It's a valid object.
+	// In this order, "timestamp" comes before "Timestamp".
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
+		if !strings.EqualFold(name, "timestamp") {
+			continue
+		}
+		field := Field{name, []string{name}}
+		if text, _, err := field.of(payload); err == nil && isTime(text) {
+			d.implied = []Field{field}
+			d.findings.doubts.impliedTime = name
+			return
+		}
+	}
+	if zone := d.options.Zone; d.options.DateOrder != "" || zone != nil && zone != time.UTC {
+		d.findings.doubt("--timestamp-from", "the events get the current time, so --zone and --date-order have no effect; "+
+			"add --timestamp-from with the field that has their time")
+	}
+}
+
+// areUnused reports whether the input contains only payloads, and no field has their timestamps.
+func (d *dates) areUnused() bool {
+	return d.options.Payloads != nil && len(d.options.Payloads.Time)+len(d.implied) == 0
+}
+
+// in returns the timestamp in some fields of a payload.
+func (d *dates) in(payload []byte, fields []Field) (time.Time, error) {
+	names, values := make([]string, len(fields)), make([]string, len(fields))
+	for i := range fields {
+		value, _, err := fields[i].of(payload)
+		if err != nil {
+			return time.Time{}, err
+		}
+		names[i], values[i] = fields[i].name, strings.TrimSpace(value)
+	}
+	text := strings.Join(values, " ")
+	at, err := d.parse(text)
+	if err != nil {
+		return at, fmt.Errorf("%s %.40q %w", strings.Join(names, " and "), text, err)
+	}
+	return at, nil
+}
+
 func (d *dates) parse(text string) (time.Time, error) {
-	at, err := oncelog.ParseTimestamp(text)
-	if err == nil {
+	at, hasOffset, err := d.wallClock(text)
+	switch {
+	case err != nil || hasOffset:
+		return at, err
+	case d.options.Zone != nil:
+		return query.InZone(at, d.options.Zone).UTC(), nil
+	case !strings.Contains(text, ":") && at.Equal(at.Truncate(24*time.Hour)): // a date without a time
 		return at, nil
+	}
+	advice := "add --zone with its time zone, such as --zone Europe/Berlin or --zone UTC"
+	if d.implied != nil {
+		advice += "; " + adviceOnNow
+	}
+	d.findings.doubt("--zone", "the time %.40q has no offset; %s", text, advice)
+	return at, nil
+}
+
+// wallClock is [oncelog.ParseWallClock] for the forms of a [localDate] too.
+func (d *dates) wallClock(text string) (_ time.Time, hasOffset bool, _ error) {
+	at, hasOffset, err := oncelog.ParseWallClock(text)
+	if err == nil {
+		d.hasOthers = true
+		return at, hasOffset, nil
 	}
 	date, ok := parseLocalDate(text)
 	if !ok {
-		return at, err
+		return at, false, err
 	}
-	if date.isClear {
-		return oncelog.ParseTimestamp(date.iso(DayFirst))
-	}
-	if len(date.year) == 4 && !date.fits(DayFirst) && !date.fits(MonthFirst) { // --date-order wouldn't help
-		return at, errors.New("is not a valid date, whether it begins with the day or with the month")
-	}
-	if len(date.year) == 2 && d.options.DateOrder == "" {
-		return at, errors.New("could also begin with the year; if it ends with the year, add --date-order dmy or mdy")
-	}
-	d.survey()
-	d.seen.add(date)
-	order, err := d.order()
+	order, err := d.orderOf(date)
 	if err != nil {
-		return at, orderError{err}
+		return at, false, err
 	}
-	return oncelog.ParseTimestamp(date.iso(order))
+	return oncelog.ParseWallClock(date.iso(order))
 }
 
-// survey collects the evidence of a whole file. It only runs once a date needs it, so other files are read once.
-func (d *dates) survey() {
-	if d.again == nil {
-		return
+// orderOf notes a date's evidence, and returns the order to read it in.
+func (d *dates) orderOf(date localDate) (DateOrder, error) {
+	switch {
+	case date.isClear:
+		d.hasOthers = true
+		return DayFirst, nil
+	case len(date.year) == 4 && !date.fits(DayFirst) && !date.fits(MonthFirst): // --date-order wouldn't help
+		return "", errors.New("is not a valid date, whether it begins with the day or with the month")
+	case len(date.year) == 2 && d.options.DateOrder == "":
+		return "", errors.New("could also begin with the year; if it ends with the year, add --date-order dmy or mdy")
 	}
-	input, err := open(d.again, d.options, new(warnings), func(text string) (time.Time, error) {
-		if date, ok := parseLocalDate(text); ok && (len(date.year) == 4 || d.options.DateOrder != "") {
-			d.seen.add(date)
-		}
-		return time.Now(), nil
-	})
-	d.again = nil
-	for err == nil { // publishing reports any error when it gets there
-		_, err = input.read()
-		if invalid, ok := errors.AsType[*LineError](err); ok && invalid.Skippable {
-			err = nil
-		}
+	d.seen.add(date)
+	if !d.isSurvey {
+		return d.order()
 	}
+	if d.needsOrder == nil {
+		d.needsOrder = &LineError{Line: d.findings.text.line, Err: fmt.Errorf("the date %.40q", date.text)}
+	}
+	if date.fits(DayFirst) {
+		return DayFirst, nil
+	}
+	return MonthFirst, nil
+}
+
+// orderFault returns an error if a survey hasn't found the order that the input's dates need.
+func (d *dates) orderFault() error {
+	// A log mixes formats, and a line without a usable time gets the current one.
+	if p := d.options.Payloads; d.needsOrder == nil || p != nil && p.Lines && d.hasOthers {
+		return nil
+	}
+	if _, err := d.order(); err != nil {
+		return fmt.Errorf("%w %w", d.needsOrder, err)
+	}
+	return nil
 }
 
 // order returns the only order that fits the flag and the evidence.
@@ -116,18 +195,18 @@ func (d *dates) order() (DateOrder, error) {
 	}
 	switch {
 	case len(d.seen) == 2:
-		return "", fmt.Errorf("is among dates of both orders, such as %.40q and %.40q; correct them, or publish "+
-			"each part separately with its --date-order", d.seen[DayFirst], d.seen[MonthFirst])
+		return "", orderError{fmt.Errorf("is among dates of both orders, such as %.40q and %.40q; correct them, or publish "+
+			"each part separately with its --date-order", d.seen[DayFirst], d.seen[MonthFirst])}
 	case len(d.seen) == 0 && given == "":
-		return "", errors.New("could begin with the day or with the month; " +
-			"add --date-order dmy for the day, or --date-order mdy for the month")
+		return "", orderError{errors.New("could begin with the day or with the month; " +
+			"add --date-order dmy for the day, or --date-order mdy for the month")}
 	case len(d.seen) == 0 || given == shown:
 		return given, nil
 	case given != "":
-		return "", fmt.Errorf("can't be read with --date-order %s, because %.40q has %s",
-			given, d.seen[shown], orderNames[shown])
+		return "", orderError{fmt.Errorf("can't be read with --date-order %s, because %.40q has %s",
+			given, d.seen[shown], orderNames[shown])}
 	}
-	d.warnings.add("--date-order", "dates are read with %s, because %.40q allows no other order",
+	d.findings.warn("--date-order", "dates are read with %s, because %.40q allows no other order",
 		orderNames[shown], d.seen[shown])
 	return shown, nil
 }

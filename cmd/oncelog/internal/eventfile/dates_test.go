@@ -1,16 +1,16 @@
 package eventfile
 
 import (
-	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 )
 
 func TestAnInputHasOneOrderOfDates(t *testing.T) {
 	t.Parallel()
-	payloads := &Payloads{Topic: "a", Source: "s", IDs: fieldsOf("id"), Time: &fieldsOf("at")[0]}
+	payloads := &Payloads{Topic: "a", Source: "s", IDs: fieldsOf("id"), Time: fieldsOf("at")}
 	forms := []struct {
 		header, row string
 		payloads    *Payloads
@@ -45,14 +45,15 @@ func TestAnInputHasOneOrderOfDates(t *testing.T) {
 			for date := range strings.SplitSeq(c.dates, "|") {
 				text += strings.Replace(form.row, "@", date, 1)
 			}
-			var source io.Reader = strings.NewReader(text)
-			if c.isPipe {
-				source = io.MultiReader(source)
+			o := Options{Payloads: form.payloads, DateOrder: c.order, Zone: time.UTC, KeepGoing: true}
+			var err error
+			if !c.isPipe {
+				err = firstPass(text, &o)
 			}
-			b := NewBatches(source, Options{Payloads: form.payloads, DateOrder: c.order, KeepGoing: true})
 			var got []string
-			v, err := b.value()
-			for ; err == nil; v, err = b.value() {
+			for b := NewBatches(strings.NewReader(text), o); err == nil; {
+				var v Batch
+				v, err = b.value()
 				for _, e := range v.Events {
 					got = append(got, e.Timestamp.Format("2006-01-02 15:04"))
 				}

@@ -2,7 +2,9 @@
 // knows neither the command line nor the terminal.
 //
 // A stored event can't be corrected, so the package doesn't guess: an event arrives as it was
-// written, or a [LineError] explains why it doesn't. Memory doesn't grow with the length of the input.
+// written, or a [LineError] explains why it doesn't. A valid event that is probably a mistake causes a
+// [DoubtError]. A [FirstPass] finds both before anything is published. Memory doesn't grow with the
+// length of the input, except with [Payloads.AnyOrder].
 //
 // Package textfile decompresses the input and converts it to UTF-8. It then passes through three
 // layers:
@@ -15,5 +17,5 @@
 // If the input contains only payloads, payloads.go creates their events. field.go finds an id or a
 // time in a payload, and fielduse.go notices if no line of a log file has them. table.go turns a row
 // into a payload, chain.go gives it an id if it has none, and number.go and dates.go read a
-// spreadsheet's numbers and dates.
+// spreadsheet's numbers and dates. cells.go and trend.go look for doubts, which findings.go collects.
 package eventfile

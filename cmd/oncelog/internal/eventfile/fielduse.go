@@ -3,7 +3,6 @@ package eventfile
 import (
 	"errors"
 	"fmt"
-	"io"
 )
 
 // fieldUse follows whether the lines of a log file have the field that a flag names. A log mixes
@@ -22,14 +21,14 @@ type fieldUse struct {
 const plainLines = 100
 
 // note counts a line. err is why it has no usable value, or nil.
-func (u *fieldUse) note(w *warnings, line int, isJSON bool, err error) {
+func (u *fieldUse) note(found *findings, line int, isJSON bool, err error) {
 	if err == nil {
 		u.used++
 		return
 	}
 	u.unused++
 	if u.unused == plainLines {
-		u.warnIfUnused(w)
+		u.warnIfUnused(found)
 	}
 	if !isJSON {
 		return
@@ -39,43 +38,22 @@ func (u *fieldUse) note(w *warnings, line int, isJSON bool, err error) {
 	}
 	// Once the field has appeared, its name is right, and only an unusable value is worth a warning.
 	if u.used == 0 || !errors.As(err, new(missingError)) {
-		w.add(u.flag, "%s has no effect on line %d, so such a line gets %s: %v", u.flag, line, u.instead, err)
+		found.warn(u.flag, "%s has no effect on line %d, so such a line gets %s: %v", u.flag, line, u.instead, err)
 	}
 }
 
-func (u *fieldUse) warnIfUnused(w *warnings) {
+func (u *fieldUse) warnIfUnused(found *findings) {
 	if u.used == 0 && u.unused > 0 {
-		w.add(u.flag, "%s has no effect so far, so each line gets %s: no line is a JSON object", u.flag, u.instead)
+		found.warn(u.flag, "%s has no effect so far, so each line gets %s: no line is a JSON object", u.flag, u.instead)
 	}
 }
 
-// CheckFields returns an error if a log file has JSON lines, but none with a usable value in the fields
-// that IDs or Time name. It only reads until it has found these values, which is usually one line.
-func (p *Payloads) CheckFields(source io.Reader, o Options) error {
-	o.Payloads = p
-	dates := newDates(source, o, new(warnings))
-	t, err := decode(source, o.Encoding)
-	if err != nil {
-		return err
-	}
-	o.Payloads = p.with(dates.parse)
-	r := newLineReader(t, o, new(warnings))
-	for r.ids.used == 0 || r.times.used == 0 {
-		_, err := r.read()
-		if errors.Is(err, io.EOF) {
-			return r.wrapper.explain(errors.Join(r.ids.unusedError(), r.times.unusedError()))
-		}
-		if invalid, ok := errors.AsType[*LineError](err); err != nil && (!ok || !invalid.Skippable) {
-			break // Publishing reports this error, after the lines before it.
-		}
-	}
-	return nil
-}
-
+// unusedError returns an error if a log has had JSON lines, but none with a usable value. They would keep the wrong id
+// or time permanently.
 func (u *fieldUse) unusedError() error {
 	if u.used > 0 || u.firstMiss == nil {
 		return nil
 	}
-	return fmt.Errorf("%s has no effect on any line, so nothing was published; correct the flag, or leave it out: %w",
+	return fmt.Errorf("%s has no effect on any line; correct the flag, or leave it out: %w",
 		u.flag, u.firstMiss)
 }

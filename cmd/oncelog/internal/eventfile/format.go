@@ -19,32 +19,28 @@ type eventReader interface {
 	read() (Batch, error)
 }
 
-// timeParser parses the timestamp in a table's cell or a payload's field.
-type timeParser func(string) (time.Time, error)
-
 // open detects whether a source contains JSON or a table, and returns its reader.
-func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (eventReader, error) {
+func open(source io.Reader, o Options, found *findings, d *dates) (eventReader, error) {
 	t, err := decode(source, o.Encoding)
 	if err != nil {
 		return nil, err
 	}
+	found.text = t
 	if o.Payloads != nil {
-		o.Payloads = o.Payloads.with(parseTime)
-		t.acceptsUnfinished = func(line int) bool { return o.Payloads.acceptsUnfinished(line, w) }
+		o.Payloads = o.Payloads.with(d)
+		t.acceptsUnfinished = func(line int) bool { return o.Payloads.acceptsUnfinished(line, found) }
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
-		return newLineReader(t, o, w), nil
+		return newLineReader(t, o, found), nil
 	}
 	if t.hasAt(0, byteOrderMark) {
 		t.drop(len(byteOrderMark))
 	}
 	// Events that were read from one log can be published to another.
-	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema(parseTime)
-	identify := checkEvent
+	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema(d)
 	if o.Payloads != nil {
 		event = o.Payloads.event
-		identify = o.Payloads.identify
-		schema = newTable(o.Payloads, w).schema()
+		schema = newTable(o.Payloads, found).schema()
 	}
 	asJSON := func() (eventReader, error) {
 		// In UTF-16, a zero byte follows the opening bracket. The rest of a JSON line may take hours to arrive.
@@ -52,6 +48,9 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 			return nil, errors.New("the input isn't UTF-8; " + adviceOnUTF16)
 		}
 		switch isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; {
+		case o.Payloads == nil && o.Zone != nil && o.Zone != time.UTC && !isBlank:
+			return nil, errors.New("the input is JSON with complete events, whose times are in UTC unless they have " +
+				"an offset; leave out --zone")
 		case o.Payloads == nil || isBlank:
 		case o.Payloads.Rows:
 			return nil, errors.New("the input is JSON, not a table; use --event-id-from or --lines instead of --rows")
@@ -64,12 +63,12 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 			return nil, errors.New("the input is JSON, whose unfinished values are never published; leave out --whole-lines")
 		}
 		t.acceptsUnfinished = nil
-		return newJSONReader(t, event, identify), nil
+		return newJSONReader(t, event), nil
 	}
 	if beginsLikeJSON(t) {
 		return asJSON()
 	}
-	table, err := newCSVReader(t, schema, w)
+	table, err := newCSVReader(t, schema, found)
 	if err == nil {
 		return table, nil
 	}
@@ -81,7 +80,7 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 	// can't be read, and never decide it.
 	if head := t.held[:min(len(t.held), 512)]; bytes.IndexByte(head, 0) >= 0 || errors.Is(err, errControl) {
 		if kind := http.DetectContentType(head); !strings.HasPrefix(kind, "text/") {
-			return nil, fmt.Errorf("the input is not text but %s; save it as JSON or CSV, or %s", kind, adviceOnUTF16)
+			return nil, fmt.Errorf("the input is not text but %s; save it as JSON or CSV; %s", kind, adviceOnUTF16)
 		}
 	}
 	return nil, err
@@ -101,10 +100,4 @@ func beginsLikeJSON(t *text) bool {
 			return false
 		}
 	}
-}
-
-// checkEvent is the [identifier] of whole events.
-func checkEvent(object []byte) error {
-	_, err := (&wire.Decoder{Stored: true}).Event(object)
-	return err
 }

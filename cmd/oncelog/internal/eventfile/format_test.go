@@ -17,7 +17,7 @@ import (
 
 // readAll returns the events that publish reads from a text.
 func readAll(text string) ([]oncelog.Event, error) {
-	b := NewBatches(strings.NewReader(text), Options{})
+	b := NewBatches(strings.NewReader(text), Options{Zone: time.UTC})
 	var all []oncelog.Event
 	for {
 		v, err := b.value()

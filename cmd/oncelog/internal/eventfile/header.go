@@ -54,7 +54,7 @@ func (c *csvReader) findHeader(separators []string) (found *header, err error) {
 func (c *csvReader) headerAt(at int, separators []string) (widest *header) {
 	for _, separator := range separators {
 		columns := c.names(c.fieldsAt(at, separator))
-		fits := c.schema.spelledAs(columns, new(warnings)).check(columns) == nil
+		fits := c.schema.spelledAs(columns, new(findings)).check(columns) == nil
 		if fits && (widest == nil || len(columns) > len(widest.columns)) {
 			widest = &header{at, separator, columns}
 		}
@@ -92,14 +92,14 @@ func width(fields []string) int {
 }
 
 // useHeader drops the lines above a header, and reads it.
-func (c *csvReader) useHeader(h *header, w *warnings) error {
+func (c *csvReader) useHeader(h *header, found *findings) error {
 	t := c.rows.text
 	t.drop(h.at)
 	c.hasTitle = h.at > 0
 	if c.hasTitle {
-		w.say("line %d is the header, so the lines above it are ignored", t.line)
+		found.say("line %d is the header, so the lines above it are ignored", t.line)
 	}
-	c.schema = c.schema.spelledAs(h.columns, w)
+	c.schema = c.schema.spelledAs(h.columns, found)
 	c.columns = nil
 	return c.readHeader([]string{h.separator})
 }

@@ -26,8 +26,6 @@ type jsonReader struct {
 	values jsontext.Decoder
 	base   int64
 	event  func([]byte) (oncelog.Event, error)
-	// identify only serves to recognize a wrapper. Unlike event, it doesn't note the order of any dates.
-	identify identifier
 	// array is nil outside the brackets of an array.
 	array *jsonArray
 	// broken is set after a syntax error, until the reader has found the next event.
@@ -55,8 +53,8 @@ type brokenValue struct {
 	multiline bool
 }
 
-func newJSONReader(t *text, event func([]byte) (oncelog.Event, error), identify identifier) *jsonReader {
-	j := &jsonReader{text: t, event: event, identify: identify}
+func newJSONReader(t *text, event func([]byte) (oncelog.Event, error)) *jsonReader {
+	j := &jsonReader{text: t, event: event}
 	j.restart()
 	return j
 }
@@ -181,15 +179,18 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	if !utf8.Valid(value) {
 		err = errNotUTF8
 	}
-	return Batch{}, &LineError{line, j.leadingWrapper().explain(err), true}
+	return Batch{}, &LineError{line, j.explain(err), true}
 }
 
-// leadingWrapper returns the current value if that's the input's first one and a wrapper, or else nil.
-func (j *jsonReader) leadingWrapper() *wrapper {
-	if j.begun || j.array != nil {
-		return nil
+// explain adds advice to the error of the current value, if that's the input's first value and a wrapper.
+func (j *jsonReader) explain(err error) error {
+	switch {
+	case j.begun || j.array != nil || !isWrapper(j.text.held):
+		return err
+	case errors.Is(err, errLongEvent): // No quote or bracket is missing.
+		return errWrapper
 	}
-	return findWrapper(j.text.held, j.identify)
+	return fmt.Errorf("%w; %w", err, errWrapper)
 }
 
 // syntaxError explains an error of the decoder, and notes what to skip if reading continues.
@@ -202,7 +203,7 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case errors.Is(err, errLongEvent):
-		at, err = start, j.leadingWrapper().explain(errLongEvent)
+		at, err = start, j.explain(errLongEvent)
 	case !isSyntax || errors.Is(err, t.err): // the source failed
 		return &LineError{t.lineAt(start), t.err, false}
 	case errors.Is(err, io.ErrUnexpectedEOF) && j.array != nil:

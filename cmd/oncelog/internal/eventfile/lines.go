@@ -32,15 +32,14 @@ type lineReader struct {
 	hash    [sha256.Size]byte
 	// ids and times follow whether the lines have the fields that the flags name.
 	ids, times fieldUse
-	warnings   *warnings
-	// begun is set after the first line that isn't blank, and wrapper if that line begins with one.
-	begun   bool
-	wrapper *wrapper
+	findings   *findings
+	// begun is set after the first line that isn't blank.
+	begun bool
 }
 
-func newLineReader(t *text, o Options, w *warnings) *lineReader {
+func newLineReader(t *text, o Options, found *findings) *lineReader {
 	return &lineReader{
-		text: t, Payloads: o.Payloads, options: o, hash: sha256.Sum256([]byte(o.Payloads.Source)), warnings: w,
+		text: t, Payloads: o.Payloads, options: o, hash: sha256.Sum256([]byte(o.Payloads.Source)), findings: found,
 		ids:   fieldUse{flag: "--event-id-from", instead: "a hash as its event_id"},
 		times: fieldUse{flag: "--timestamp-from", instead: "the current time"},
 	}
@@ -54,13 +53,13 @@ func (r *lineReader) read() (Batch, error) {
 		number := r.text.line
 		line, err := r.text.readLine()
 		if errors.Is(err, errLongEvent) {
-			r.warnOfWrapper()
+			_ = r.checkStart(nil) // It only fails for a line.
 			_ = r.text.dropLine() // If the source fails, the next read reports that.
 			return Batch{}, &LineError{Line: number, Err: errLongLine, Skippable: true}
 		}
 		if errors.Is(err, io.EOF) {
-			r.ids.warnIfUnused(r.warnings)
-			r.times.warnIfUnused(r.warnings)
+			r.ids.warnIfUnused(r.findings)
+			r.times.warnIfUnused(r.findings)
 			return Batch{}, err
 		}
 		if err != nil {
@@ -74,12 +73,9 @@ func (r *lineReader) read() (Batch, error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
-		if !r.begun {
-			if err := r.options.checkFirstLine(line); err != nil {
-				return Batch{}, err
-			}
+		if err := r.checkStart(line); err != nil {
+			return Batch{}, err
 		}
-		r.warnOfWrapper()
 		untimed := r.times.unused
 		event, err := r.event(bytes.TrimRight(line, "\r\n"))
 		if err != nil {
@@ -91,17 +87,18 @@ func (r *lineReader) read() (Batch, error) {
 	}
 }
 
-// warnOfWrapper warns if the input begins with a wrapper. It looks at all that has arrived, because an
-// indented wrapper has many lines.
-func (r *lineReader) warnOfWrapper() {
+// checkStart checks the first line that isn't blank. It looks for a wrapper in all that has arrived, because an indented
+// wrapper has many lines.
+func (r *lineReader) checkStart(line []byte) error {
 	if r.begun {
-		return
+		return nil
 	}
 	r.begun = true
-	r.wrapper = findWrapper(bytes.TrimPrefix(r.text.held, []byte(byteOrderMark)), r.identify)
-	if r.wrapper != nil {
-		r.warnings.say("--lines doesn't split the object on line %d into its elements; %s", r.text.line, r.wrapper.advice())
+	// An object with an id of its own is an event, whatever it contains.
+	if id, _ := r.id(line); id == "" && isWrapper(r.text.held) {
+		r.findings.doubt("wrapper", "%v", errWrapper)
 	}
+	return r.options.checkFirstLine(line)
 }
 
 // event returns the event for a line without its ending.
@@ -117,12 +114,12 @@ func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
 	if e.Timestamp, err = r.timeOf(e.Payload); err != nil {
 		e.Timestamp = cmp.Or(r.Timestamp, time.Now())
 	}
-	r.times.note(r.warnings, r.text.line, isJSON, err)
+	r.times.note(r.findings, r.text.line, isJSON, err)
 	e.EventID, err = r.ownID(e)
 	if err != nil || len(r.IDs) == 0 {
 		e.EventID = hex.EncodeToString(r.hash[:16])
 	}
-	r.ids.note(r.warnings, r.text.line, isJSON, err)
+	r.ids.note(r.findings, r.text.line, isJSON, err)
 	return e, e.Validate()
 }
 

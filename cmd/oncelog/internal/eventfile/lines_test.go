@@ -93,7 +93,7 @@ func TestFieldsApplyToTheLinesThatHaveThem(t *testing.T) {
 	fallback := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	own := `{"id":"A","at":"2026-03-01T10:00:00Z"}`
 	text := strings.Join([]string{own, "plain", own, "plain", `{"id":null,"at":"soon"}`, "{\"id\":\"\xff\"}", "{\"id\":\"\xfe\"}"}, "\n")
-	events, skipped := readLog(t, Payloads{IDs: []Field{id}, Time: &at, Timestamp: fallback}, strings.NewReader(text))
+	events, skipped := readLog(t, Payloads{IDs: []Field{id}, Time: []Field{at}, Timestamp: fallback}, strings.NewReader(text))
 	require.Empty(t, skipped)
 	for i, hash := range idsOfLog(t, Payloads{}, text) {
 		if i == 0 || i == 2 {

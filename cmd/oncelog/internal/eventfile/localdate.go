@@ -98,3 +98,10 @@ func timeIn(cell string, order DateOrder) (time.Time, bool) {
 	at, err := oncelog.ParseTimestamp(date.iso(order))
 	return at, err == nil
 }
+
+// isTime reports whether a cell has a time in either order.
+func isTime(cell string) bool {
+	_, dayFirst := timeIn(cell, DayFirst)
+	_, monthFirst := timeIn(cell, MonthFirst)
+	return dayFirst || monthFirst
+}

@@ -129,7 +129,8 @@ func misreading(cell string, pointMayGroup bool) (problem string, mark DecimalMa
 	if _, err := netip.ParseAddr(cell); isCode || err == nil || strings.ContainsAny(cell, ":/") {
 		return "", 0
 	}
-	point, comma := DecimalPoint.read(cell), DecimalComma.read(cell)
+	amount, _ := cutCurrency(cell)
+	point, comma := DecimalPoint.read(amount), DecimalComma.read(amount)
 	switch {
 	case comma != "" && (point == "" || pointMayGroup):
 		return skipped, DecimalComma

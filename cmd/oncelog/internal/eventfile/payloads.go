@@ -2,12 +2,9 @@ package eventfile
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -31,9 +28,10 @@ type Payloads struct {
 	WholeLines bool
 	// IDs are the fields that together identify a payload. Without Lines or Rows, there must be at least one.
 	IDs []Field
-	// Time is the field with the timestamp. If it is nil, all events have the same timestamp, or
-	// the time of their publication if Timestamp is zero.
-	Time      *Field
+	// Time has the fields with the timestamp, whose values are joined with spaces. Without them, all events have
+	// Timestamp. If that is zero too, they have the time in the field "timestamp" if the first payload has one, and
+	// otherwise the time of their publication.
+	Time      []Field
 	Timestamp time.Time
 	// Numbers and Booleans are the columns of a table whose cells don't become strings.
 	Numbers, Booleans []Field
@@ -43,13 +41,13 @@ type Payloads struct {
 	// Trim removes the white space around each cell of a table.
 	Trim bool
 
-	parseTime timeParser
+	dates *dates
 }
 
 // with returns a copy for one pass over an input.
-func (p *Payloads) with(parseTime timeParser) *Payloads {
+func (p *Payloads) with(d *dates) *Payloads {
 	copied := *p
-	copied.parseTime = parseTime
+	copied.dates = d
 	return &copied
 }
 
@@ -57,12 +55,12 @@ func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
 
 // acceptsUnfinished warns about a last line without a line break, and reports whether to publish it. Many whole
 // files end that way, but so does a file that is still being written, where "acme,25" may become "acme,2500".
-func (p *Payloads) acceptsUnfinished(line int, w *warnings) bool {
+func (p *Payloads) acceptsUnfinished(line int, found *findings) bool {
 	if p.WholeLines {
-		w.say("line %d has no line break yet, so it's left out", line)
+		found.say("line %d has no line break yet, so it's left out", line)
 		return false
 	}
-	w.say("line %d has no line break, so it may be incomplete; for a file that is still being written, add --whole-lines", line)
+	found.say("line %d has no line break, so it may be incomplete; for a file that is still being written, add --whole-lines", line)
 	return true
 }
 
@@ -84,32 +82,24 @@ func (p *Payloads) identified(text []byte, id func(payload []byte) (string, erro
 	return e, e.Validate()
 }
 
-func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
-	if p.Time == nil {
-		return cmp.Or(p.Timestamp, time.Now()), nil
+// timeFields returns the fields with the timestamp. They are only known after the first payload.
+func (p *Payloads) timeFields() []Field {
+	if len(p.Time) > 0 {
+		return p.Time
 	}
-	value, _, err := p.Time.of(payload)
-	if err != nil {
-		return time.Time{}, err
-	}
-	at, err := p.parseTime(value)
-	if err != nil {
-		return at, fmt.Errorf("%s %.40q %w", p.Time, value, err)
-	}
-	return at, nil
+	return p.dates.implied
 }
 
-// identify is the [identifier] of payloads.
-func (p *Payloads) identify(payload []byte) error {
-	if len(p.IDs) == 0 {
-		return errors.New("no flag names the payload's id")
+func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
+	p.dates.imply(payload)
+	if len(p.timeFields()) == 0 {
+		return cmp.Or(p.Timestamp, time.Now()), nil
 	}
-	// In an invalid payload, such as one in Latin-1, every field would seem to be missing.
-	if !jsontext.Value(payload).IsValid() {
-		return errors.New("the payload isn't I-JSON")
+	at, err := p.dates.in(payload, p.timeFields())
+	if err != nil && len(p.Time) == 0 {
+		return at, fmt.Errorf("%w; %s", err, adviceOnNow)
 	}
-	_, err := p.id(payload)
-	return err
+	return at, err
 }
 
 // id returns the event_id of a payload. Several parts are joined with slashes, so a slash within a

@@ -26,9 +26,9 @@ func readPayloads(t *testing.T, text, timestampFrom string, idsFrom ...string) (
 	if timestampFrom != "" {
 		field, err := ParseField(timestampFrom)
 		require.NoError(t, err)
-		p.Time = &field
+		p.Time = []Field{field}
 	}
-	b := NewBatches(strings.NewReader(text), Options{Payloads: p})
+	b := NewBatches(strings.NewReader(text), Options{Payloads: p, Zone: time.UTC, AsIs: true})
 	var all []oncelog.Event
 	for {
 		v, err := b.value()

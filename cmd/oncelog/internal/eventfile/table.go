@@ -18,12 +18,11 @@ import (
 // unless the column is one of the Numbers or Booleans.
 type table struct {
 	*Payloads
-	warnings *warnings
-	// hasDecimalCommas is set once a cell has looked like 0,10.
+	findings *findings
+	// hasDecimalCommas is set once a cell has looked like 0,10. likelyMark reads the first misread cell.
 	hasDecimalCommas bool
-	// spaced has the columns whose spaces a warning has mentioned.
-	spaced        map[string]bool
-	isTimeChecked bool
+	likelyMark       DecimalMark
+	columns          []column
 	// currencies has the first currency sign in each of the Numbers.
 	currencies map[string]string
 	// chain and trends are set at the first row of a table without ids.
@@ -31,21 +30,17 @@ type table struct {
 	trends *trends
 }
 
-func newTable(p *Payloads, w *warnings) *table {
-	return &table{Payloads: p, warnings: w, spaced: make(map[string]bool), currencies: make(map[string]string)}
+func newTable(p *Payloads, found *findings) *table {
+	return &table{Payloads: p, findings: found, currencies: make(map[string]string)}
 }
 
 func (t *table) schema() *schema {
-	fields := slices.Clone(t.IDs)
-	if t.Time != nil {
-		fields = append(fields, *t.Time)
-	}
+	fields := slices.Concat(t.IDs, t.Time)
 	s := &schema{name: strings.TrimSpace, event: t.eventInRow, respell: t.respell, trims: t.Trim}
 	if t.Rows {
 		fields = slices.Concat(fields, t.Numbers, t.Booleans) // any column helps to find the header
 		s.name = func(heading string) string { return strings.TrimSpace(withPlainBreaks(heading)) }
 		s.event = t.chainedEventInRow
-		s.end = t.warnAboutOrder
 	}
 	if len(fields) == 0 {
 		s.check = checkUnaidedHeader
@@ -77,12 +72,12 @@ func (t *table) missing(f Field, columns []string) error {
 
 // respell changes the flags' names rather than the columns', so that a row has the same payload however
 // a flag is spelled. Otherwise, publishing the file again could cause conflicts.
-func (t *table) respell(columns []string, w *warnings) *schema {
+func (t *table) respell(columns []string, found *findings) *schema {
 	respell := func(fields ...Field) (spelled []Field) {
 		for _, f := range fields {
 			fitting := slices.DeleteFunc(slices.Clone(columns), func(c string) bool { return !strings.EqualFold(c, f.path[0]) })
 			if len(f.path) == 1 && len(fitting) == 1 && !f.isColumn(fitting[0]) {
-				w.say("there is no column %q, so %q is used; the payloads keep that spelling", f.path[0], fitting[0])
+				found.say("there is no column %q, so %q is used; the payloads keep that spelling", f.path[0], fitting[0])
 				f = Field{fitting[0], fitting}
 			}
 			spelled = append(spelled, f)
@@ -93,10 +88,8 @@ func (t *table) respell(columns []string, w *warnings) *schema {
 	p.IDs = respell(p.IDs...)
 	p.Numbers = respell(p.Numbers...)
 	p.Booleans = respell(p.Booleans...)
-	if p.Time != nil {
-		p.Time = &respell(*p.Time)[0]
-	}
-	return newTable(&p, t.warnings).schema()
+	p.Time = respell(p.Time...)
+	return newTable(&p, t.findings).schema()
 }
 
 func includes(fields []Field, column string) bool {
@@ -104,37 +97,64 @@ func includes(fields []Field, column string) bool {
 }
 
 // eventInRow returns the event for a row.
-func (t *table) eventInRow(r row) (oncelog.Event, error) {
+func (t *table) eventInRow(r row) (oncelog.Event, error) { return t.identifiedRow(r, t.id) }
+
+// identifiedRow returns the event for a row, with the event_id that a function finds.
+func (t *table) identifiedRow(r row, id func(payload []byte) (string, error)) (oncelog.Event, error) {
 	payload, err := t.payloadOf(r)
 	if err != nil {
 		return oncelog.Event{}, err
 	}
-	return t.event(payload)
+	e, err := t.identified(payload, id)
+	if err == nil {
+		t.doubtCells(r)
+	}
+	return e, err
 }
 
 // chainedEventInRow is eventInRow for a table without ids.
 func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 	if t.chain == nil {
 		t.chain = newRowChain(t.Payloads, r.columns)
-		t.trends = newTrends(r.columns, t.Time)
-	}
-	if !t.AnyOrder {
-		t.trends.add(r.fields)
 	}
 	// A row with the same id must also have the same payload, or it would be a conflict.
 	for i, cell := range r.fields {
 		r.fields[i] = withPlainBreaks(cell)
 	}
 	id, overlaps := t.chain.next(r)
-	if overlaps {
-		t.warnings.add("--any-order", "line %d repeats a row from before a repeated header, and such rows count twice; "+
-			"if this file joins downloads that overlap, load each download on its own", r.line)
-	}
-	payload, err := t.payloadOf(r)
+	e, err := t.identifiedRow(r, func([]byte) (string, error) { return id, nil })
 	if err != nil {
-		return oncelog.Event{}, err
+		return e, err
 	}
-	return t.identified(payload, func([]byte) (string, error) { return id, nil })
+	if overlaps {
+		t.findings.doubt("overlap", "the row repeats one from before a repeated header, and would count twice; "+
+			"if this file joins downloads that overlap, load each download on its own")
+	}
+	if !t.AnyOrder {
+		t.followOrder(r)
+	}
+	return e, nil
+}
+
+// followOrder judges the order of the first rows, which a pipe holds back, and of all rows when reading stops.
+func (t *table) followOrder(r row) {
+	if t.trends == nil {
+		t.trends = newTrends(r.columns, t.timeFields(), t.dates.options.DateOrder)
+		t.findings.judge = t.doubtOrder
+	}
+	t.trends.add(r.fields)
+	if t.trends.rows == trendRows {
+		t.doubtOrder()
+	}
+}
+
+// doubtOrder adds a doubt if the table's next version would be stored again.
+func (t *table) doubtOrder() {
+	if column := t.trends.descending(); column != "" {
+		t.findings.doubtAllRows("the times in the column " + column + " descend, so a download with newer rows at the top " +
+			"would store all rows again; add --any-order. That flag doesn't recognize rows that were loaded without it, " +
+			"so leave those out, or use a new topic")
+	}
 }
 
 func (t *table) payloadOf(r row) (payload []byte, err error) {
@@ -154,60 +174,12 @@ func (t *table) payloadOf(r row) (payload []byte, err error) {
 			return nil, fmt.Errorf("%s %.40q %w", column, cell, err)
 		}
 	}
-	t.warnAboutSpaces(r)
-	t.warnAboutTimestamp(r)
 	return append(payload, '}'), nil
 }
 
-// warnAboutOrder warns at the end of a table if its next version would be stored again.
-func (t *table) warnAboutOrder() {
-	if t.trends == nil {
-		return
-	}
-	if column := t.trends.descending(); column != "" {
-		t.warnings.say("the times in the column %s descend, so a download with newer rows at the top would store all rows again; "+
-			"to count each row once, add --any-order. That flag doesn't recognize the rows that were loaded without it, "+
-			"so start the next download after these rows, or load everything into a new topic", column)
-	}
-}
-
-// warnAboutTimestamp warns once if the events get the current time, although the table seems to have timestamps.
-func (t *table) warnAboutTimestamp(r row) {
-	if t.isTimeChecked || t.Time != nil || !t.Timestamp.IsZero() {
-		return
-	}
-	t.isTimeChecked = true
-	for _, column := range r.columns {
-		if strings.EqualFold(column, "timestamp") {
-			t.warnings.say("the events get the current time; to use the column %s, add --timestamp-from %[1]s", column)
-		}
-	}
-}
-
-// warnAboutSpaces names each column whose texts have spaces around them, once. People type one after each separator.
-func (t *table) warnAboutSpaces(r row) {
-	var columns []string
-	var example string
-	for i, cell := range r.fields {
-		column, trimmed := r.columns[i], strings.Trim(cell, " \t\u00a0")
-		if trimmed == cell || trimmed == "" || t.spaced[column] {
-			continue
-		}
-		// Parsing ignores the spaces, and the warning about a number has a better remedy.
-		isParsed := includes(t.Numbers, column) || includes(t.Booleans, column) || t.Time != nil && t.Time.isColumn(column)
-		if isParsed || t.warnings.has(column) {
-			continue
-		}
-		t.spaced[column] = true
-		columns = append(columns, column)
-		example = cmp.Or(example, cell)
-	}
-	if columns == nil {
-		return
-	}
-	t.warnings.say("line %d: the cells of %s keep the spaces around them, so %.40q differs from %.40q in totals "+
-		"and conditions; to remove the spaces, add --trim", r.line, strings.Join(columns, ", "), example, strings.TrimSpace(example))
-}
+// pointMayGroup reports whether a table may come from a country that writes 1200 as 1.200. Spreadsheets separate fields
+// with semicolons in the countries where numbers contain commas.
+func (t *table) pointMayGroup(r row) bool { return r.separator == ";" || t.hasDecimalCommas }
 
 // appendCell appends the JSON value of a cell.
 func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, error) {
@@ -223,11 +195,9 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 			return nil, err
 		}
 	}
-	// Spreadsheets separate fields with semicolons in the countries where numbers contain commas.
-	pointMayGroup := r.separator == ";" || t.hasDecimalCommas
 	switch {
 	case includes(t.Numbers, column):
-		number, err := t.numberIn(column, cell, pointMayGroup)
+		number, err := t.numberIn(column, cell, t.pointMayGroup(r))
 		if err == nil && isID && number != cell {
 			// Otherwise, a run with the flag would store the rows of a run without it again.
 			err = errors.New("would become another event_id as a number; leave this column out of --numbers")
@@ -239,8 +209,6 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 			return nil, errors.New("must be true or false, yes or no, or 1 or 0")
 		}
 		return append(dst, value...), nil
-	case !isID && mayBeNumber(cell) && !t.warnings.has(column):
-		t.warnAboutNumber(r.line, column, cell, pointMayGroup)
 	}
 	return jsontext.AppendQuote(dst, cell)
 }
@@ -265,27 +233,14 @@ var booleans = map[string]string{
 	"false": "false", "f": "false", "no": "false", "0": "false",
 }
 
-// warnAboutNumber warns if a person would read a cell as a number, but totals would skip or misread it.
-func (t *table) warnAboutNumber(line int, column, cell string, pointMayGroup bool) {
-	problem, mark := misreading(cell, pointMayGroup)
-	if problem == "" {
-		return
-	}
-	t.hasDecimalCommas = t.hasDecimalCommas || mark == DecimalComma
-	remedy := "format the column as a plain number"
-	if mark != 0 {
-		remedy = fmt.Sprintf("publish it with --numbers %s --decimal %s", flagValue(column), mark)
-	}
-	t.warnings.add(column, "line %d: %s %.40q %s; to sum this column, %s", line, column, cell, problem, remedy)
-}
-
 // flagValue returns a list of columns as a person must type it in a shell.
-func flagValue(columns ...string) string {
-	list := flagtype.Join(columns...)
-	if strings.ContainsAny(list, " \"'()[]{}$&|;<>*?#!\\`") {
-		return "'" + strings.ReplaceAll(list, "'", `'\''`) + "'"
+func flagValue(columns ...string) string { return inShell(flagtype.Join(columns...)) }
+
+func inShell(word string) string {
+	if strings.ContainsAny(word, " \"'()[]{}$&|;<>*?#!\\`") {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
-	return list
+	return word
 }
 
 // TypeAdvice explains what to do if a schema rejects cells of a row because they are strings, or returns

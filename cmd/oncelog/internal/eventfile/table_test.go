@@ -131,49 +131,60 @@ func TestColumnsWithTypes(t *testing.T) {
 	require.Contains(t, said, `line 3: id "007" would become another event_id`)
 }
 
-func TestWarningsAboutNumbers(t *testing.T) {
+func TestDoubtsAboutNumbers(t *testing.T) {
 	t.Parallel()
-	got, said := readWarned(Payloads{}, "id;tokens;net price\n1;1.200;0,10\n2;2.400;0,20\n")
-	require.Contains(t, got, `{"id":"1","tokens":"1.200","net price":"0,10"}`)
 	require.Equal(t, `line 2: tokens "1.200" counts as 1.2 in totals, and not as 1200; `+
-		"to sum this column, publish it with --numbers tokens --decimal comma\n"+
+		"to read it as 1200, add --numbers tokens --decimal comma\n"+
 		`line 2: net price "0,10" is not a number for totals, which skip it; `+
-		"to sum this column, publish it with --numbers 'net price' --decimal comma", said)
-	_, said = readWarned(Payloads{}, "id\tprice\ttokens\n1\t0,10\t1.200\n")
-	require.Contains(t, said, "counts as 1.2", "one decimal comma shows where a file comes from")
+		"to read it as 0.10, add --numbers 'net price' --decimal comma\n"+
+		"to accept what you don't correct, add --as-is", checked(Payloads{}, "id;tokens;net price\n1;1.200;0,10\n2;2.400;0,20\n"))
+	require.Contains(t, checked(Payloads{}, "id\tprice\ttokens\n1\t0,10\t1.200\n"), "counts as 1.2",
+		"one decimal comma shows where a file comes from")
 
 	for cell, says := range map[string]string{
-		"1,200": "--decimal point", "1,200.50": "--decimal point", "1'200": "--decimal point", " 5": "--decimal point",
+		"1,200": "--decimal point", "1,200.50": "--decimal point", "1'200": "--decimal point", " 5": "--trim",
 		".5": "--decimal point", "1.200.000": "--decimal comma", "1 200,5": "--decimal comma",
-		"$5.00": "a plain number", "5,00 €": "a plain number", "12%": "a plain number", "(5.00)": "a plain number",
+		"$5.00": "--decimal point", "- $20.00": "--decimal point", "5,00 €": "--decimal comma",
+		"12%": "plain numbers", "(5.00)": "plain numbers",
 	} {
-		_, said := readWarned(Payloads{}, oneCell(",", cell))
-		assert.Contains(t, said, says, cell)
+		assert.Contains(t, checked(Payloads{}, oneCell(",", cell)), says, cell)
 	}
 	for _, cell := range []string{
 		"", "1200", "-0.10", "0.125", "1234.567", "1e3", "007", "+4930123456", "030 123 456", "192.168.100.200",
-		"1.2.3", "01.03.2026", "2026-03-01", "10:15", "1,2,3", "A17", "5 apples", "555-0100", "(030) 1234",
+		"1.2.3", "01.03.2026", "2026-03-01", "10:15", "1,2,3", "A17", "5 apples", "555-0100", "(030) 1234", "$5 off",
 	} {
-		_, said := readWarned(Payloads{}, oneCell(";", cell))
-		assert.Empty(t, said, cell)
+		assert.Empty(t, checked(Payloads{}, oneCell(";", cell)), cell)
 	}
-	_, said = readWarned(Payloads{}, oneCell(",", "1.200"))
-	require.Empty(t, said)
+	require.Empty(t, checked(Payloads{}, oneCell(",", "1.200")))
 }
 
-func TestSpacesAfterSeparatorsGetOneWarning(t *testing.T) {
+// A table has one decimal mark, and --numbers must accept every cell of a column.
+func TestTheAdviceOnNumbersFitsAllRows(t *testing.T) {
 	t.Parallel()
-	got, said := readWarned(Payloads{}, "id, customer, user\n1, acme, u1\n2, acme, u2\n")
-	require.Contains(t, got, `{"id":"1","customer":" acme","user":" u1"}`)
-	require.Equal(t, `line 2: the cells of customer, user keep the spaces around them, so " acme" differs from "acme" in `+
-		"totals and conditions; to remove the spaces, add --trim", said)
+	for rows, says := range map[string]string{
+		"1|1,200|\n2|0,10|\n":    `"1,200" .* as 1.200, add --numbers a --decimal comma\n`,
+		"1|1,200|\n2||0,10\n":    `--numbers a --decimal comma\n.*--numbers b --decimal comma\n`,
+		"1|1,200.50|0,10\n":      `--numbers a --decimal point\n.*as plain numbers\n`,
+		"1|n/a|\n2|0,10|\n":      `as plain numbers\n`,
+		"1|$1.50|\n2|€2.50|\n":   `as plain numbers\n`,
+		"1|$1.50|\n2|0|\n3||x\n": `--numbers a --decimal point\n`,
+	} {
+		assert.Regexp(t, says, checked(Payloads{}, "id|a|b\n"+rows))
+	}
+	assert.Contains(t, checked(Payloads{Numbers: fieldsOf("a")}, "id|a|b\n1|0.5|0,10\n"), "as plain numbers")
+}
+
+func TestSpacesAfterSeparatorsAreOneDoubt(t *testing.T) {
+	t.Parallel()
+	require.Regexp(t, `^line 2: the cells of customer, user keep the spaces around them, so " acme" differs from "acme" in `+
+		"totals and conditions; add --trim\n.*--as-is$", checked(Payloads{}, "id, customer, user\n1, acme, u1\n2, acme, u2\n"))
 }
 
 func TestEachColumnWithSpacesIsNamed(t *testing.T) {
 	t.Parallel()
-	p := Payloads{Time: &fieldsOf("time")[0], Numbers: fieldsOf("tokens")}
-	_, said := readWarned(p, "id, time, tokens, note,customer\n1, 2026-03-01, 5, hi,acme\n2, 2026-03-01, 5, hi,bolt\u00a0\n")
-	require.Regexp(t, `^line 2: the cells of note keep .*\nline 3: the cells of customer keep .*"bolt\\u00a0" differs from "bolt".*$`, said)
+	p := Payloads{Time: fieldsOf("time"), Numbers: fieldsOf("tokens")}
+	said := checked(p, "id, time, tokens, note,customer\n1, 2026-03-01, 5, hi,acme\n2, 2026-03-01, 5, hi,bolt\u00a0\n")
+	require.Regexp(t, `^line 2: the cells of note keep .*\nline 3: the cells of customer keep .*"bolt\\u00a0" differs from "bolt".*\n.*$`, said)
 }
 
 func TestTrimMakesPaddedTablesPlain(t *testing.T) {
@@ -199,15 +210,6 @@ func TestTrimMakesPaddedTablesPlain(t *testing.T) {
 	require.Contains(t, said, "the input is JSON")
 }
 
-func TestAnUnusedColumnOfTimestampsGetsAWarning(t *testing.T) {
-	t.Parallel()
-	const text = "id,Timestamp\n1,2026-03-01\n2,2026-03-02\n"
-	_, said := readWarned(Payloads{}, text)
-	require.Equal(t, "the events get the current time; to use the column Timestamp, add --timestamp-from Timestamp", said)
-	_, said = readWarned(Payloads{Time: &fieldsOf("Timestamp")[0]}, text)
-	require.Empty(t, said)
-}
-
 func TestTypeAdvice(t *testing.T) {
 	t.Parallel()
 	e := &oncelog.Event{Payload: []byte(`{"a":"1","b":"2","n":1.5}`)}
@@ -231,7 +233,7 @@ func TestTypeAdvice(t *testing.T) {
 func TestFlagsWithoutEffect(t *testing.T) {
 	t.Parallel()
 	const with, without = `{"timestamp":"2026-03-01"}` + "\n", `{"time":"2026-03-01","msg":"a"}` + "\n"
-	p := Payloads{Topic: "app", Source: "web1", Lines: true, Time: &fieldsOf("timestamp")[0]}
+	p := Payloads{Topic: "app", Source: "web1", Lines: true, Time: fieldsOf("timestamp")}
 	for _, c := range []struct {
 		text, warning string
 		refused       bool
@@ -251,11 +253,11 @@ func TestFlagsWithoutEffect(t *testing.T) {
 		assert.Contains(t, said, c.warning, c.text)
 		assert.Equal(t, c.warning == "", said == "", said)
 		assert.NotContains(t, said, "\n", "one warning is enough")
-		assert.Equal(t, c.refused, p.CheckFields(strings.NewReader(c.text), Options{}) != nil, c.text)
+		assert.Equal(t, c.refused, checked(p, c.text) != "", c.text)
 	}
 	p.Time, p.IDs = nil, fieldsOf("request.id")
-	require.ErrorContains(t, p.CheckFields(strings.NewReader(`{"request":{"id":7}}`), Options{}),
-		"--event-id-from has no effect on any line, so nothing was published; correct the flag, or leave it out: "+
+	require.Contains(t, checked(p, `{"request":{"id":7}}`),
+		"--event-id-from has no effect on any line; correct the flag, or leave it out: "+
 			"line 1: request.id is missing; did you mean /request/id?")
 }
 

@@ -23,6 +23,9 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
+// HasBetterRemedy reports whether an error names a remedy that keeps its line, so nobody should be told to skip it.
+func HasBetterRemedy(err error) bool { return errors.Is(err, errNotUTF8) || errors.Is(err, errWrapper) }
+
 var errLongEvent = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
 
 // byteOrderMark begins many files from Windows. Where files were joined, it's in the middle too.

@@ -1,6 +1,10 @@
 package eventfile
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // trendRows is how many rows are searched for times. After these, only the columns that have had one are read.
 const trendRows = 100
@@ -12,23 +16,39 @@ type trends struct {
 	rows    int
 }
 
-// trend is the direction of one column. A date such as 03/04/2026 may have either order, so there is a trend for each.
+// trend is the direction of one column, or of a date and a time in several. A date such as 03/04/2026 may have either
+// order, so there is a trend for each.
 type trend struct {
-	name  string
-	index int
-	order DateOrder
+	name    string
+	indexes []int
+	order   DateOrder
+	// isRuledOut is set once a date has only been valid in the other order.
+	isRuledOut bool
 	// last is the column's latest cell with a time.
 	last         time.Time
 	rises, falls int
 }
 
-// newTrends follows the column with the timestamp, or if that's nil, all columns.
-func newTrends(columns []string, timestamp *Field) *trends {
+// newTrends follows the columns with the timestamp, or if there are none, each column.
+func newTrends(columns []string, timestamp []Field, given DateOrder) *trends {
 	t := new(trends)
-	for i, name := range columns {
-		if timestamp == nil || timestamp.isColumn(name) {
-			t.columns = append(t.columns, trend{name: name, index: i, order: DayFirst}, trend{name: name, index: i, order: MonthFirst})
+	follow := func(indexes ...int) {
+		for _, order := range []DateOrder{DayFirst, MonthFirst} {
+			if given == "" || given == order {
+				t.columns = append(t.columns, trend{name: columns[indexes[0]], indexes: indexes, order: order})
+			}
 		}
+	}
+	var indexes []int
+	for _, f := range timestamp {
+		indexes = append(indexes, slices.IndexFunc(columns, f.isColumn))
+	}
+	if indexes != nil {
+		follow(indexes...)
+		return t
+	}
+	for i := range columns {
+		follow(i)
 	}
 	return t
 }
@@ -36,16 +56,22 @@ func newTrends(columns []string, timestamp *Field) *trends {
 func (t *trends) add(cells []string) {
 	t.rows++
 	for i := range t.columns {
-		if c := &t.columns[i]; t.rows <= trendRows || !c.last.IsZero() {
-			c.add(cells[c.index])
+		if c := &t.columns[i]; !c.isRuledOut && (t.rows <= trendRows || !c.last.IsZero()) {
+			c.add(cells)
 		}
 	}
 }
 
-func (t *trend) add(cell string) {
-	at, ok := timeIn(cell, t.order)
+func (t *trend) add(cells []string) {
+	var parts []string
+	for _, i := range t.indexes {
+		parts = append(parts, cells[i])
+	}
+	text := strings.Join(parts, " ")
+	at, ok := timeIn(text, t.order)
 	switch {
 	case !ok:
+		t.isRuledOut = isTime(text)
 		return
 	case t.last.IsZero():
 	case at.After(t.last):
@@ -60,7 +86,7 @@ func (t *trend) add(cell string) {
 func (t *trends) descending() string {
 	for _, c := range t.columns {
 		// Tables of either direction have a few rows out of order, and a column of birthdays falls half of the time.
-		if c.falls > 3*c.rises {
+		if !c.isRuledOut && c.falls > 3*c.rises {
 			return c.name
 		}
 	}

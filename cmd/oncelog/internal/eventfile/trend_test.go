@@ -27,12 +27,14 @@ func TestWhichTimesDescend(t *testing.T) {
 		"March 14, 2026 at 3:05\u202fpm|February 28, 2026":        true,
 		"14 Mar 2026 15:05:09 UTC|14 Mar 2026 15:05:08 UTC":       true,
 		"Mar 14, 2026 3:05:09 PM PDT|Mar 14, 2026 9:05:09 AM PDT": true,
+		"10.01.2026|20.01.2026|03.02.2026":                        false,
+		"01/12/2026|01/13/2026|02/01/2026":                        false,
 		"01-APR-2026|31-MAR-2026":                                 true,
 		"99999999|88888888":                                       false,
 		"300|20|1":                                                false,
 		"globex|acme":                                             false,
 	} {
-		seen := newTrends([]string{"at"}, nil)
+		seen := newTrends([]string{"at"}, nil, "")
 		for cell := range strings.SplitSeq(cells, "|") {
 			seen.add([]string{cell})
 		}

@@ -29,7 +29,6 @@ func publishInput(
 	}
 	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output)}
 	p.progress = console.NewProgressLine(c, o.Output == cli.OutputJSON)
-	p.rewrites.HasTimestamps = o.timestampFrom != ""
 	how, err := o.readOptions(payloads)
 	if err != nil {
 		return err
@@ -47,12 +46,12 @@ func publishInput(
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		if err := checkLogFile(f, how); err != nil {
+		if err := p.checkFile(ctx, f, &how); err != nil {
 			return err
 		}
 		return p.run(ctx, ctx, eventfile.NewBatches(f, how))
 	}
-	if err := checkLogFile(c.In, how); err != nil {
+	if err := p.checkFile(ctx, c.In, &how); err != nil {
 		return err
 	}
 	keys, ok := c.Keyboard(ctx)
@@ -158,6 +157,8 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 			return nil
 		case err != nil && reading.Err() != nil:
 			return p.stopped()
+		case errors.As(err, new(*eventfile.DoubtError)):
+			return p.refuse(err)
 		case err != nil:
 			return p.withKeepGoing(err)
 		}
@@ -165,6 +166,7 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 			p.skip(invalid)
 		}
 		p.isTable = events.IsTable()
+		p.rewrites.HasTimestamps = !b.LacksTime
 		if err := p.publish(ctx, b); err != nil {
 			return err
 		}
@@ -275,7 +277,7 @@ func (p *publication) skip(invalid *eventfile.LineError) {
 func (p *publication) withKeepGoing(err error) error {
 	invalid, ok := errors.AsType[*eventfile.LineError](err)
 	switch {
-	case !ok || !invalid.Skippable || eventfile.IsAboutWrapper(err):
+	case !ok || !invalid.Skippable || eventfile.HasBetterRemedy(err):
 	case p.maySkipInvalid() || errors.As(err, new(tooOldError)):
 		return fmt.Errorf("%w; to skip such lines, add --keep-going", err)
 	case p.keepGoing:

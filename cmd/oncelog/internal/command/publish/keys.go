@@ -18,7 +18,7 @@ const ruleTimeout = time.Second
 // expire. Otherwise, or if it can't tell, it returns "".
 func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client) string {
 	isFile := len(o.eventIDFrom) > 0 || o.chainsRows || o.lines
-	hasTimes := isFixedTime(o.timestamp) || o.timestampFrom != "" && !o.lines // a log's lines may lack the field
+	hasTimes := isFixedTime(o.timestamp) || len(o.timestampFrom) > 0 && !o.lines // a log's lines may lack the field
 	if hasTimes || !isFile && o.event.EventID == "" {
 		return ""
 	}
@@ -30,7 +30,7 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 	}
 	events, remedy := "the same events", "add --timestamp with a fixed time"
 	switch {
-	case o.lines && o.timestampFrom != "":
+	case o.lines && len(o.timestampFrom) > 0:
 		events, remedy = "the lines without a time", "publish no line again after that long, or use a topic that keeps its keys"
 	case o.lines:
 		remedy = "add --timestamp-from, which only helps with JSON lines, or publish no line again after that long"
@@ -43,7 +43,7 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 
 // warnOfRestamping prints the pending warning before the first event that it applies to.
 func (p *publication) warnOfRestamping(b *eventfile.Batch) {
-	if p.restamp != "" && (p.timestampFrom == "" || b.LacksTime) {
+	if p.restamp != "" && b.LacksTime {
 		p.say("%s", p.restamp)
 		p.restamp = ""
 	}

@@ -2,8 +2,6 @@ package publish
 
 import (
 	"context"
-	"io"
-	"os"
 	"slices"
 	"time"
 
@@ -22,9 +20,9 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return cli.Usagef("%s needs --topic, because the input contains only payloads", flag)
 	case o.event.EventID != "":
 		return cli.Usagef("--event-id is for a single event: leave it out, or leave out %s", flag)
-	case o.timestamp != "" && o.timestampFrom != "":
+	case o.timestamp != "" && len(o.timestampFrom) > 0:
 		return cli.Usagef("give --timestamp or --timestamp-from, not both")
-	case o.dateOrder != "" && o.timestampFrom == "":
+	case o.dateOrder != "" && len(o.timestampFrom) == 0 && (o.lines || o.timestamp != "" || o.asIs):
 		return cli.Usagef("--date-order needs --timestamp-from, which names the field that it applies to")
 	}
 	o.keepGoing = o.keepGoing || o.lines // nobody can correct a log, so no line may stop the ones after it
@@ -69,12 +67,8 @@ func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
 	if p.IDs, err = parseFields("event-id-from", o.eventIDFrom...); err != nil {
 		return err
 	}
-	if o.timestampFrom != "" {
-		fields, err := parseFields("timestamp-from", o.timestampFrom)
-		if err != nil {
-			return err
-		}
-		p.Time = &fields[0]
+	if p.Time, err = parseFields("timestamp-from", o.timestampFrom...); err != nil {
+		return err
 	}
 	if i := slices.IndexFunc(o.numbers, func(name string) bool { return slices.Contains(o.booleans, name) }); i >= 0 {
 		return cli.Usagef("the column %s is in both --numbers and --booleans", o.numbers[i])
@@ -90,7 +84,7 @@ func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
 
 // readOptions returns how to read an input. If payloads is set, the input contains only payloads.
 func (o *publishOptions) readOptions(payloads *eventfile.Payloads) (how eventfile.Options, err error) {
-	how = eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder)}
+	how = eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder), Zone: o.zone, AsIs: o.asIs}
 	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
 	if o.encoding == "" {
 		return how, nil
@@ -111,23 +105,4 @@ func parseFields(flag string, names ...string) (fields []eventfile.Field, err er
 		fields = append(fields, field)
 	}
 	return fields, nil
-}
-
-// checkLogFile returns an error if --event-id-from or --timestamp-from has no effect on a log file. Its
-// lines would keep the wrong id or time permanently. A pipe can't be read twice, so it only gets warnings.
-func checkLogFile(input io.Reader, how eventfile.Options) error {
-	p := how.Payloads
-	f, ok := input.(*os.File)
-	if !ok || p == nil || !p.Lines || len(p.IDs) == 0 && p.Time == nil {
-		return nil
-	}
-	info, err := f.Stat()
-	if err != nil || !info.Mode().IsRegular() {
-		return err
-	}
-	start, err := f.Seek(0, io.SeekCurrent)
-	if err != nil {
-		return err
-	}
-	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start), how)
 }

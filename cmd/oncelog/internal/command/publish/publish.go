@@ -36,8 +36,12 @@ type publishOptions struct {
 	limits []string
 	// eventIDFrom and timestampFrom name fields of the payloads in an input.
 	eventIDFrom   []string
-	timestampFrom string
+	timestampFrom []string
 	dateOrder     string
+	// zone is nil unless zoneName is set.
+	zoneName string
+	zone     *time.Location
+	asIs     bool
 	// encoding applies to an input without a byte order mark.
 	encoding string
 	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
@@ -71,7 +75,10 @@ is too large for one request (100,000 events or 32 MiB). You can also publish
 the output of "oncelog events --output json". The command then leaves out the
 notices of meters that have thresholds here, because they store their own.
 
-The command stops at the first invalid line. With --keep-going, it reports such
+The command checks a file first, and publishes nothing if a line is invalid or
+doubtful, such as a time without an offset. It then names the flags to add.
+With a pipe, or JSON with complete events, it stops at the first such line.
+--as-is accepts doubtful lines. With --keep-going, the command reports invalid
 lines, publishes all valid events, even those of the same array, and exits with
 status 1.
 
@@ -87,8 +94,8 @@ publishes a new event.
 With --event-id-from, the input contains only payloads: JSON objects, or CSV
 whose columns become fields. The named field is the event_id, so it is safe to
 run the command again. Cells are strings, except in the columns that --numbers
-and --booleans name. For numbers such as 1.200,50, add --decimal comma. Cells
-keep the spaces around them, unless you add --trim.
+and --booleans name. For numbers such as 1.200,50, add --decimal comma. To
+remove the spaces around cells, add --trim.
 
 With --rows, the input is such a table without a column of ids. A second run
 stores only the rows that were appended. But if you edit, insert or remove a
@@ -108,43 +115,51 @@ If a table or a log file is still being written, add --whole-lines.`,
 		Args:    o.checkArgs,
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.hasTimeout = cmd.Flags().Changed("timeout")
-			if err := o.parseLimits(); err != nil {
-				return err
-			}
-			isTable := o.chainsRows || len(o.eventIDFrom) > 0 && !o.lines
-			switch {
-			case o.decimal != "" && len(o.numbers) == 0:
-				return cli.Usagef("--decimal needs --numbers, which names the columns that it applies to")
-			case len(o.numbers)+len(o.booleans) > 0 && !isTable:
-				return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from or --rows, and leave out --lines")
-			case o.trim && !isTable:
-				return cli.Usagef("--trim is for a table: add --event-id-from or --rows, and leave out --lines")
-			case o.anyOrder && !o.chainsRows:
-				return cli.Usagef("--any-order is for a table without ids: add --rows")
-			case o.wholeLines && !isTable && !o.lines:
-				return cli.Usagef("--whole-lines is for a table or a log file: add --event-id-from, --rows or --lines")
-			case isTable || o.lines:
-				return publishPayloads(cmd.Context(), c, o, args)
-			case o.timestampFrom != "":
-				return cli.Usagef("--timestamp-from needs --event-id-from, --rows or --lines: " +
-					"it names a field of the payloads in a file")
-			case o.event.Topic != "" && o.keepGoing:
-				return cli.Usagef("--keep-going is for several events; " +
-					"with --topic, name the field that identifies each, as in --event-id-from /order_id")
-			case o.event.Topic != "" && o.encoding != "":
-				return cli.Usagef("--encoding is for several events: leave it out, or add --event-id-from, --rows or --lines")
-			case o.event.Topic != "":
-				return publishOne(cmd.Context(), c, o, args)
-			case o.event.EventID != "" || o.event.Source != "" || o.timestamp != "":
-				return cli.Usagef("--event-id, --source and --timestamp need --topic: they describe a single event")
-			}
-			return publishInput(cmd.Context(), c, o, nil, args)
+			return o.dispatch(cmd, c, args)
 		},
 	}
 	o.declare(cmd.Flags())
 	cli.CompleteTopics(cmd, &o.Targets)
 	return cmd
+}
+
+// dispatch checks which flags fit together, and publishes the kind of input that they describe.
+func (o *publishOptions) dispatch(cmd *cobra.Command, c *console.Console, args []string) error {
+	o.hasTimeout = cmd.Flags().Changed("timeout")
+	if err := o.parseLimits(); err != nil {
+		return err
+	}
+	if err := o.parseZone(); err != nil {
+		return err
+	}
+	isTable := o.chainsRows || len(o.eventIDFrom) > 0 && !o.lines
+	switch {
+	case o.decimal != "" && len(o.numbers) == 0:
+		return cli.Usagef("--decimal needs --numbers, which names the columns that it applies to")
+	case len(o.numbers)+len(o.booleans) > 0 && !isTable:
+		return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from or --rows, and leave out --lines")
+	case o.trim && !isTable:
+		return cli.Usagef("--trim is for a table: add --event-id-from or --rows, and leave out --lines")
+	case o.anyOrder && !o.chainsRows:
+		return cli.Usagef("--any-order is for a table without ids: add --rows")
+	case o.wholeLines && !isTable && !o.lines:
+		return cli.Usagef("--whole-lines is for a table or a log file: add --event-id-from, --rows or --lines")
+	case isTable || o.lines:
+		return publishPayloads(cmd.Context(), c, *o, args)
+	case len(o.timestampFrom) > 0:
+		return cli.Usagef("--timestamp-from needs --event-id-from, --rows or --lines: " +
+			"it names a field of the payloads in a file")
+	case o.event.Topic != "" && o.keepGoing:
+		return cli.Usagef("--keep-going is for several events; " +
+			"with --topic, name the field that identifies each, as in --event-id-from /order_id")
+	case o.event.Topic != "" && o.encoding != "":
+		return cli.Usagef("--encoding is for several events: leave it out, or add --event-id-from, --rows or --lines")
+	case o.event.Topic != "":
+		return publishOne(cmd.Context(), c, *o, args)
+	case o.event.EventID != "" || o.event.Source != "" || o.timestamp != "":
+		return cli.Usagef("--event-id, --source and --timestamp need --topic: they describe a single event")
+	}
+	return publishInput(cmd.Context(), c, *o, nil, args)
 }
 
 // checkArgs suggests the right command if the topic is an argument, as it is in other programs.
@@ -160,7 +175,7 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		case "limit":
 			words = append(words, "--limit", flagtype.Join(o.limits...))
 		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "trim",
-			"date-order", "encoding", "rows", "any-order", "whole-lines":
+			"date-order", "encoding", "as-is", "rows", "any-order", "whole-lines":
 			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
@@ -187,8 +202,10 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 		"report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
 	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
-	flags.StringVar(&o.timestampFrom, "timestamp-from", "",
-		"`field` of each payload with its timestamp, such as /created_at")
+	flags.StringArrayVar(&o.timestampFrom, "timestamp-from", nil, "`field` of each payload with its timestamp, "+
+		"such as /created_at; repeat it for a date and a time (default timestamp, if the first payload has it)")
+	flags.StringVar(&o.zoneName, "zone", "", "time zone for times without an offset, such as Europe/Berlin")
+	flags.BoolVar(&o.asIs, "as-is", false, "publish doubtful rows as they are, instead of stopping")
 	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flags.BoolVar(&o.trim, "trim", false, "remove the spaces around each cell of a table")
@@ -201,6 +218,17 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 		"order of day, month and year in timestamps such as 01/02/2026, if the file doesn't show it", "dmy", "mdy")
 	o.dateOrder = ""
 	flags.Lookup("date-order").DefValue = ""
+}
+
+// parseZone sets the zone from --zone.
+func (o *publishOptions) parseZone() (err error) {
+	if o.zoneName == "" {
+		return nil
+	}
+	if o.zone, err = query.LoadZone(o.zoneName); err != nil {
+		return cli.FlagFault(err)
+	}
+	return nil
 }
 
 // parseLimits sets the limits of the events from --limit.
@@ -339,7 +367,7 @@ func (o *publishOptions) complete(payload string) (event oncelog.Event, err erro
 // none.
 func (o *publishOptions) common() (event oncelog.Event, err error) {
 	event = o.event
-	if event.Timestamp, err = cli.ParseTime("timestamp", o.timestamp, false); err != nil {
+	if event.Timestamp, err = cli.ParseTimeIn("timestamp", o.timestamp, cmp.Or(o.zone, time.UTC)); err != nil {
 		return event, err
 	}
 	if event.Source == "" {

@@ -1,0 +1,106 @@
+package eventfile
+
+import (
+	"fmt"
+	"strings"
+)
+
+// findings collects the warnings and doubts of one pass over an input. A doubt is about a valid event that is probably
+// not what its author meant. People ignore a message that repeats for each line, so findings keeps only the first about
+// each subject.
+type findings struct {
+	// asIs accepts all doubts.
+	asIs bool
+	// text is the input, whose line is where the current event begins.
+	text     *text
+	subjects map[string]bool
+	warnings []string
+	doubts   DoubtError
+	// judge, if set, adds the doubts about all rows so far. It must be called before reading stops.
+	judge func()
+}
+
+// isNew reports whether this is the first finding about a subject.
+func (f *findings) isNew(subject string) bool {
+	if f.subjects[subject] {
+		return false
+	}
+	if f.subjects == nil {
+		f.subjects = make(map[string]bool)
+	}
+	f.subjects[subject] = true
+	return true
+}
+
+func (f *findings) warn(subject, format string, args ...any) {
+	if f.isNew(subject) {
+		f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+// say adds a warning that is its own subject.
+func (f *findings) say(format string, args ...any) {
+	f.warn(fmt.Sprintf(format, args...), format, args...)
+}
+
+// takeWarnings returns the warnings that are new since the last call.
+func (f *findings) takeWarnings() []string {
+	taken := f.warnings
+	f.warnings = nil
+	return taken
+}
+
+// doubt adds a doubt about the current event. Its arguments are only formatted at the end.
+func (f *findings) doubt(subject, format string, args ...any) {
+	if f.asIs || !f.isNew("doubt about "+subject) {
+		return
+	}
+	line := f.text.line
+	f.doubts.each = append(f.doubts.each, func() string { return fmt.Sprintf("line %d: ", line) + fmt.Sprintf(format, args...) })
+}
+
+// doubtAllRows adds a doubt that also applies to the rows before the current one.
+func (f *findings) doubtAllRows(text string) {
+	if f.asIs || f.doubts.isAboutAllRows {
+		return
+	}
+	f.doubts.isAboutAllRows = true
+	f.doubts.each = append(f.doubts.each, func() string { return text })
+}
+
+// finish returns all doubts, or nil.
+func (f *findings) finish() error {
+	if f.judge != nil {
+		f.judge()
+	}
+	if f.doubts.each == nil {
+		return nil
+	}
+	return &f.doubts
+}
+
+// DoubtError lists the doubts about an input, each with its remedy. [Options.AsIs] accepts them.
+type DoubtError struct {
+	// each describes one doubt. The remedy for a column depends on the rows after the first doubtful one.
+	each           []func() string
+	isAboutAllRows bool
+	// impliedTime names the field with the timestamps, if no flag does.
+	impliedTime string
+	// unusedTime has the flags for a table's own times, if its events get the current time. That alone doesn't stop it.
+	unusedTime string
+}
+
+func (e *DoubtError) Error() string {
+	var lines []string
+	for _, describe := range e.each {
+		lines = append(lines, describe())
+	}
+	if e.unusedTime != "" {
+		lines = append(lines, "the events would get the current time; for the time in each row, add "+e.unusedTime)
+	}
+	last := "to accept what you don't correct, add --as-is"
+	if e.impliedTime != "" {
+		last += ", and --timestamp-from " + e.impliedTime + " to keep using that field"
+	}
+	return strings.Join(append(lines, last), "\n")
+}

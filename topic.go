@@ -42,16 +42,15 @@ type RetentionRule struct {
 const MinKeepKeys = time.Minute
 
 // Validate returns a [*ValidationError] unless the rule can be set. It needs either a limit or
-// Forever, an age in whole seconds, and a topic that an event can have.
+// Forever, an age in whole seconds, and a topic or a prefix. A rule that an earlier version has stored may be invalid.
 func (r *RetentionRule) Validate() error {
 	var f faults
 	if r.Topic != "" {
 		f.add("/topic", nameFault(r.Topic))
 	}
 	f.check(r.Topic != "*", "/topic", "must have a prefix before the *; leave it out for the default rule")
-	// Earlier versions accepted a limit for a topic with a * in its name, so only new kinds of rules are strict.
-	prefix, isPrefix := strings.CutSuffix(r.Topic, "*")
-	f.check(!isPrefix && !r.Forever || !strings.Contains(prefix, "*"), "/topic", "can only have a * at its end")
+	f.check(!strings.Contains(strings.TrimSuffix(r.Topic, "*"), "*"), "/topic",
+		"can only have a * at its end; name each topic, or a prefix such as invoice.*")
 	f.check(!r.Literal, "/literal", "can't be set: a topic that ends in * is now a prefix")
 	f.check(r.MaxAge >= 0 && r.MaxAge%time.Second == 0, "/max_age_seconds", "must be a whole number")
 	hasLimit := r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0

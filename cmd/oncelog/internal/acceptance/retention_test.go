@@ -43,7 +43,6 @@ func TestRetentionCommands(t *testing.T) {
 		require.JSONEq(t, `{"dry_run":true,"topics":[{"topic":"`+reached+`","retained":3,"would_remove":2}]}`,
 			good(t, "", "retention", "set", rule, "--max-events", "1", "--dry-run", "--output", "json", target))
 	}
-	require.Contains(t, do(t, "", "retention", "set", "*.audit", "--max-age", "7y", target).err, "for one topic named")
 
 	for want, args := range map[string][]string{
 		"give a limit: --max-age, --max-events or --max-bytes": {"set", "a"},
@@ -61,6 +60,23 @@ func TestRetentionCommands(t *testing.T) {
 		require.Contains(t, f.err, want)
 	}
 	require.Equal(t, cli.ExitGood, node.end())
+}
+
+func TestARuleCanOnlyHaveAStarAtItsEnd(t *testing.T) {
+	t.Parallel()
+	address, log := startNode(t)
+	const remedy = "name each topic, or a prefix"
+	require.ErrorContains(t, log.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "*.invoice", MaxEvents: 1}), remedy)
+	for _, args := range [][]string{
+		{"retention", "set", "*.invoice", "--max-age=7y"},
+		{"apply", "--allow-loss", saveDefinitions(t, "[retention.'eu.*.invoice']\nmax-age = '7y'")},
+	} {
+		r := do(t, "", append(args, "--targets", address)...)
+		require.Equal(t, cli.ExitUsage, r.status, args)
+		require.Contains(t, r.err, remedy)
+	}
+	require.Contains(t, good(t, "", "retention", "--targets", address), "no rules")
+	good(t, "", "retention", "set", "invoice.*", "--max-age=7y", "--targets", address)
 }
 
 // If retention has overtaken a reader, the error shows how to continue, and that works.

@@ -46,8 +46,8 @@ func (s *state) text() string {
 	}
 	for _, r := range s.rules {
 		text := tableText(ruleKeys(&r), kindRule, ruleName(r))
-		if r.Literal {
-			text = fmt.Sprintf("# The rule for the one topic %s is left out, because it would be a prefix here.\n", quote(r.Topic))
+		if r.Validate() != nil { // Earlier versions accepted a * as part of a topic's name.
+			text = fmt.Sprintf("# The rule for the one topic %s is left out, because a * can now only end a prefix.\n", quote(r.Topic))
 		}
 		tables = append(tables, text)
 	}

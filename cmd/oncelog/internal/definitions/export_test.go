@@ -40,6 +40,14 @@ func TestAnExportRebuildsARandomCluster(t *testing.T) {
 	}
 }
 
+func TestAnExportLeavesOutARuleThatCanNoLongerBeSet(t *testing.T) {
+	t.Parallel()
+	s := stateOf(fileOf(t, "retention.a.max-age = '1y'"))
+	s.rules = append(s.rules, oncelog.RetentionRule{Topic: "*.invoice", MaxEvents: 1})
+	require.Contains(t, s.text(), `# The rule for the one topic "*.invoice" is left out`)
+	require.False(t, compare(fileOf(t, s.text()), s).Differs())
+}
+
 // definitionsOf doesn't use Export, so that a field which Export forgets makes a difference.
 func definitionsOf(t *testing.T, log *client.Client) []any {
 	s, err := readDefinitions(t.Context(), log)

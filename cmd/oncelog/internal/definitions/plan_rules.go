@@ -43,9 +43,6 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 
 	p.needAdmin(r.table, "")
 	p.needNoPause(r.table, "")
-	if strings.Contains(strings.TrimSuffix(r.name, "*"), "*") {
-		p.warn(r.table, "", "a * only stands for other text at the end, so this rule is for a single topic")
-	}
 	p.doubtMinutes(r.table, "max-age", step.Loss)
 	p.doubtMinutes(r.table, "keep-keys", false)
 	if step.Loss {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -161,9 +160,6 @@ In a duration, m means minutes: for a month, write 30d.`,
 		}
 		if err := rule.Validate(); err != nil {
 			return cli.Usagef("%w", err)
-		}
-		if strings.Contains(strings.TrimSuffix(rule.Topic, "*"), "*") {
-			c.Say("warning: a * only stands for other text at the end, so this rule is for one topic named %q", rule.Topic)
 		}
 		for _, text := range []string{maxAge.Text, keepKeys.Text} {
 			if warning := cli.DoubtMinutes(text, false); warning != "" {

@@ -71,18 +71,38 @@ func TestShortSecretsGetAWarning(t *testing.T) {
 	}
 }
 
+func TestACommentIsNoSecret(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "github.key")
+	require.NoError(t, os.WriteFile(file, []byte("# GitHub\n#a-secret-with-a-hash\n"), 0o600))
+	box := inbox.Inbox{Name: "github", Scheme: inbox.GitHub, SecretFile: file, Topic: "github"}
+	deliver := func(secret string) error {
+		body := []byte("{}")
+		mac := hmac.New(sha256.New, []byte(secret))
+		mac.Write(body)
+		h := http.Header{}
+		h.Set("X-GitHub-Delivery", "1")
+		h.Set("X-GitHub-Event", "ping")
+		h.Set("X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)))
+		_, err := box.Event(h, body, time.Now())
+		return err
+	}
+	require.ErrorIs(t, deliver("# GitHub"), inbox.ErrSignature)
+	require.NoError(t, deliver("#a-secret-with-a-hash"))
+}
+
 func TestSecretsAsPeopleSaveThem(t *testing.T) {
 	t.Parallel()
 	for _, s := range samples {
 		h, body := s.read(t)
-		for _, text := range []string{"\ufeff" + s.secret + "\r\n", " \n" + s.secret + "\n\t\n"} {
+		for _, text := range []string{"\ufeff" + s.secret + "\r\n", " \n" + s.secret + "\n\t\n", "# from the dashboard\n" + s.secret} {
 			box := s.inbox(t, text)
 			require.NoError(t, box.Check())
 			require.Empty(t, box.Warning())
 			_, err := box.Event(h, body, time.Unix(s.signed, 0))
 			require.NoError(t, err)
 		}
-		for _, text := range []string{s.secret + " \r\n", `"` + s.secret + `"`, "# from the dashboard\n" + s.secret} {
+		for _, text := range []string{s.secret + " \r\n", `"` + s.secret + `"`} {
 			box := s.inbox(t, text)
 			if box.Check() != nil {
 				require.ErrorContains(t, box.Check(), "line 1: must be whsec_ and base64")

@@ -203,7 +203,7 @@ func (i *Inbox) keys() ([][]byte, error) {
 		return nil, err
 	}
 	if len(secrets) < 1 || len(secrets) > maxSecrets {
-		return nil, fmt.Errorf("%s has %d lines: it must have the sender's secret, "+
+		return nil, fmt.Errorf("%s has %d lines, not counting comments: it must have the sender's secret, "+
 			"and may have a second one while they change", i.SecretFile, len(secrets))
 	}
 	keys := make([][]byte, len(secrets))
@@ -215,8 +215,8 @@ func (i *Inbox) keys() ([][]byte, error) {
 	return keys, nil
 }
 
-// secrets returns the lines of the secret's file that aren't blank. A space must never count as a second
-// secret, because anyone could sign with it.
+// secrets returns the lines of the secret's file, except blank lines and comments. Those must never count as a second
+// secret, because anyone could sign with them.
 func (i *Inbox) secrets() ([]string, error) {
 	text, err := textfile.Read(i.SecretFile)
 	if fault, ok := errors.AsType[*fs.PathError](err); ok {
@@ -226,10 +226,12 @@ func (i *Inbox) secrets() ([]string, error) {
 		return nil, err
 	}
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
-	return slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" }), nil
+	return slices.DeleteFunc(lines, func(line string) bool {
+		return strings.TrimSpace(line) == "" || strings.HasPrefix(line, "# ")
+	}), nil
 }
 
-var oddSecret = regexp.MustCompile(`^[\s\p{Zs}]|[\s\p{Zs}]$|^".*"$|^'.*'$|^# `)
+var oddSecret = regexp.MustCompile(`^[\s\p{Zs}]|[\s\p{Zs}]$|^".*"$|^'.*'$`)
 
 // shortestKey is the minimum length in bytes of a key that can't be guessed.
 const shortestKey = 16
@@ -242,7 +244,7 @@ func (i *Inbox) Warning() string {
 	// Only where a line is the key itself, its spaces and quotes count. Windows' echo writes both.
 	isOdd := func(key []byte) bool { return slices.Contains(secrets, string(key)) && oddSecret.Match(key) }
 	if slices.ContainsFunc(keys, isOdd) {
-		return fmt.Sprintf("a line of %s has quotes or white space around it, or looks like a comment: "+
+		return fmt.Sprintf("a line of %s has quotes or white space around it: "+
 			"the whole line counts as a secret, so remove whatever the sender's secret doesn't contain", i.SecretFile)
 	}
 	if !slices.ContainsFunc(keys, func(key []byte) bool { return len(key) < shortestKey }) {

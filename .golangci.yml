@@ -218,7 +218,7 @@ linters:
           msg: "chance rides in the log entry: replicas must not draw lots"
         - pattern: ^os\.(Getenv|LookupEnv|Environ)$
           msg: "replicas must not depend on their environment"
-        - pattern: ^eval\.(Doubt|MeterPlan\.SelectToForget)$
+        - pattern: ^eval\.(Doubt|CheckExactNumbers|MeterPlan\.SelectToForget)$
           msg: "advice changes between versions: replicas must not depend on it"
         - pattern: ^(pebble|livedb)\.(DB|Batch|Writer|Open)$
           msg: "readers must not write: they get the database as a view.DB"

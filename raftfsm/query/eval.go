@@ -103,6 +103,9 @@ func WithoutLists(where []string) []string { return eval.WithoutLists(where) }
 // and 40 after it.
 func IsNumeric(text string) bool { return eval.IsNumeric(text) }
 
+// CheckExactNumbers returns an [*Error] if a condition such as customer=1.10 would forget the rows of two groups.
+func CheckExactNumbers(where []string) error { return eval.CheckExactNumbers(where) }
+
 // OffsetsOf returns all offsets that a zone has in the years of valid timestamps, in order.
 func OffsetsOf(zone *time.Location) []Offset { return eval.OffsetsOf(zone) }
 

@@ -25,6 +25,9 @@ func (m *MeterPlan) SelectToForget(where []string) (Selection, error) {
 			return s, &Error{"where", text, doubt}
 		}
 	}
+	if err := CheckExactNumbers(where); err != nil {
+		return s, err
+	}
 	if len(m.by) == 0 {
 		return s, &Error{"where", "", "the meter has no groups to forget; remove the meter instead"}
 	}
@@ -36,6 +39,25 @@ func (m *MeterPlan) SelectToForget(where []string) (Selection, error) {
 	}
 	s.isForgetting = true
 	return s, nil
+}
+
+// CheckExactNumbers returns an [*Error] if a condition selects the rows of two groups, because it has an unquoted
+// number that isn't in its shortest form. For example, customer=1.10 selects both "1.10" and "1.1".
+func CheckExactNumbers(where []string) error {
+	for _, text := range where {
+		c, err := ParseCondition(text)
+		if err != nil || c.Operator != Equal || c.Quoted {
+			continue
+		}
+		number, ok := parseDecimal([]byte(c.Operand))
+		if !ok || number.String() == c.Operand {
+			continue
+		}
+		c.Quoted = true
+		const format = "it would also forget the rows of %[1]s; for this exact text, write %[2]s, and for the number, write %[1]s"
+		return &Error{"where", text, fmt.Sprintf(format, number.String(), c.String())}
+	}
+	return nil
 }
 
 // Doubt returns what is probably wrong with a condition, or "". What is in double quotes is meant literally.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 )
 
@@ -64,6 +65,31 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("publish -t trial --event-id r1 --limit first=0 {}", cli.ExitFailed)
 	want("erase -t trial --event-id r1 --yes", cli.ExitGood, refused)
 	want("erasures", cli.ExitGood, "forgot 1 row of the meter tickets; t-4711", "purged holds and refused events")
+}
+
+func TestForgettingAnIDSparesAnEqualNumber(t *testing.T) {
+	t.Parallel()
+	address, log := startNode(t)
+	args := func(line string) []string { return strings.Fields(line + " --targets=" + address) }
+	good(t, "", args("meter create calls -t usage --by customer")...)
+	for _, customer := range []string{"1.1", "1.10", "12000", "12e3", "007"} {
+		good(t, "", args(`publish -t usage {"customer":"`+customer+`"}`)...)
+	}
+	for line, remedy := range map[string]string{
+		"erase --where customer=1.10 --meters --yes":     `customer="1.10"`,
+		"meter forget calls --where customer=12e3 --yes": `customer="12e3"`,
+	} {
+		r := do(t, "", args(line)...)
+		require.Equal(t, cli.ExitUsage, r.status, line)
+		require.Contains(t, r.err, remedy)
+	}
+	_, err := log.Forget(t.Context(), oncelog.Forgetting{Meter: "calls", Where: []string{"customer=1.10"}})
+	require.ErrorContains(t, err, "also forget the rows of 1.1")
+
+	for _, customer := range []string{`"1.10"`, "12000", "007"} {
+		require.Contains(t, good(t, "", args("erase --meters --yes --where customer="+customer)...), "erased 1 event and 1 row")
+	}
+	require.Equal(t, "customer,count\n1.1,1\n'12e3,1\n", good(t, "", args("meter show calls -o csv")...))
 }
 
 func TestEraseSaysThatACustomerIsStillActive(t *testing.T) {

@@ -65,7 +65,7 @@ func TestAMeterSelectsLikeAScan(t *testing.T) {
 	// A text that only looks like a number still names its group.
 	require.Equal(t, "window,account,count,sum(tokens)\n2026-11-01T00:00:00+01:00,1.10,0,0\n",
 		run("meter show tokens -o csv --where=account=1.10 --at=2026-11-15 --empty").out)
-	require.Contains(t, run("meter forget tokens --where=account=7.0 --yes").out, "forgot 1 row")
+	require.Contains(t, run("meter forget tokens --where=account=7 --yes").out, "forgot 1 row")
 	require.NotContains(t, run("meter show tokens").out, "2026-12")
 }
 

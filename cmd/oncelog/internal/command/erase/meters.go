@@ -34,6 +34,9 @@ func (o *eraseOptions) checkMeters(changed func(string) bool) error {
 			return cli.Usagef("--meters forgets whole groups, so it can't be combined with --%s", flag)
 		}
 	}
+	if err := query.CheckExactNumbers(o.Query.Where); err != nil {
+		return cli.FlagFault(err)
+	}
 	return nil
 }
 

@@ -36,7 +36,8 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 		{"--topic usage,batch", `^warning: .*needs batch too.*403.*erase --meters.*\nwarning: a negative amount in batch.*\n.*no such topic\n$`},
 		{"--where state<400", `^warning: .* is free.*422.*final refusal.*\nwarning: --where "state<400": none of.*\n$`},
 		{"--where state<400 --alias usd=cost --topic batch,usage", `^$`},
-		{"--where payload.usd>0", `^warning: .*usd>0" ignores aliases.*only cost can be free.*\nwarning: .*"state<400" no longer applies`},
+		{"--where state<400 --where payload.usd>0", `^warning: .*usd>0" ignores aliases.*only cost can be free`},
+		{"--where payload.usd>0", `^warning: .*"state<400" no longer applies`},
 		{"--where ''", `^warning: the condition ".*usd>0" no longer applies.*\n$`},
 		{"--protect", `^$`},
 		{"--alias ''", `^warning: an event with only cost now adds nothing to usd`},
@@ -44,13 +45,14 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet --dry-run "+c[0]).err, c[0])
 		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet "+c[0]).err, c[0])
 	}
-	const revisions = `after  topics        where          aliases
+	const revisions = `after  topics        where                     aliases
     0  usage
-    1  usage                        usd=cost
-    1  usage, batch                 usd=cost
-    1  usage, batch  state<400      usd=cost
-    1  usage, batch  payload.usd>0  usd=cost
-    1  usage, batch                 usd=cost
+    1  usage                                   usd=cost
+    1  usage, batch                            usd=cost
+    1  usage, batch  state<400                 usd=cost
+    1  usage, batch  state<400, payload.usd>0  usd=cost
+    1  usage, batch  payload.usd>0             usd=cost
+    1  usage, batch                            usd=cost
     1  usage, batch
 the meter wallet is protected against removal
 `
@@ -88,9 +90,26 @@ the meter wallet is protected against removal
 
 	// A busy topic hides no typo.
 	run(cli.ExitGood, "load --events 16000")
-	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, "check the spelling")
 	for _, typo := range []string{"stauts<400", "stauts<300 --dry-run"} {
 		assert.Contains(t, run(cli.ExitUsage, "meter change wallet --where "+typo).err, `did you mean "status"?`)
+	}
+	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, "check the spelling")
+}
+
+func TestANewConditionDoesNotDropTheOldOne(t *testing.T) {
+	t.Parallel()
+	run := runsAtNewNode(t)
+	run(cli.ExitGood, createWallet+" --where status!=500")
+	for _, flags := range []string{"", " --dry-run"} {
+		refusal := run(cli.ExitUsage, "meter change wallet --where topic!=batch"+flags).err
+		require.Contains(t, refusal, "--where 'status!=500' --where 'topic!=batch'")
+	}
+	require.NotContains(t, run(cli.ExitGood, "meter change wallet").out, "batch")
+	for _, flags := range []string{
+		"--where /payload/status<400", "--where status<400 --where topic!=batch", "--where topic!=batch", "--where topic!=batch",
+		"--protect", "--where ''", "--where plan!=free",
+	} {
+		run(cli.ExitGood, "meter change wallet "+flags)
 	}
 }
 

@@ -99,6 +99,13 @@ func ConditionWarnings(m *oncelog.Meter) (all []string) {
 	return all
 }
 
+// ShareAField reports whether two lists of conditions have a field in common.
+func ShareAField(a, b []string) bool {
+	return slices.ContainsFunc(query.NamesIn(a), func(field string) bool {
+		return slices.ContainsFunc(b, func(condition string) bool { return hasField(condition, field) })
+	})
+}
+
 // hasField reports whether a condition is about a field of the payload, in any of its spellings.
 func hasField(condition, field string) bool {
 	return slices.ContainsFunc(query.NamesIn([]string{condition}), func(name string) bool { return pathOf(name) == pathOf(field) })

@@ -17,6 +17,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // changeOptions are the flags of meter change.
@@ -38,7 +40,8 @@ timestamps. Totals, balances, holds, thresholds and statements stay.
 
 Each flag replaces its whole list, and whatever you leave out stays. Topics can
 only be added: to stop counting one, use a condition such as 'topic!=batch'.
-So try a change with --dry-run first. Without flags, the command lists the
+New conditions must share a field with the old ones, so that none is dropped by
+mistake. Try a change with --dry-run first. Without flags, the command lists the
 meter's revisions.
 
 Before you exclude events, stop sending limits with them, and refund any wrong
@@ -76,7 +79,11 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 		return showRevisions(c, o.Output, &old)
 	case !old.Ready: // the request would be retried until its timeout
 		return whyNotReady(&old)
-	case o.dryRun:
+	}
+	if err := checkReplacement(old.Where, change.Where); err != nil {
+		return err
+	}
+	if o.dryRun {
 		return o.try(ctx, c, log, &old, change)
 	}
 	m, err := log.ChangeMeter(ctx, name, change)
@@ -90,6 +97,22 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 		warnOfRevision(ctx, c, log, &old.Meter, &m.Meter)
 	}
 	return nil
+}
+
+// checkReplacement rejects new conditions that share no field with the old ones. They were probably meant as an addition.
+func checkReplacement(from, to []string) error {
+	if err := query.Check(to, nil); err != nil {
+		return cli.FlagFault(err)
+	}
+	if len(from) == 0 || len(to) == 0 || preview.ShareAField(from, to) {
+		return nil
+	}
+	var both []string
+	for _, condition := range slices.Concat(from, to) {
+		both = append(both, "--where", condition)
+	}
+	return cli.Usagef("nothing has changed, because --where replaces all conditions, and would drop %s. List them all: %s\n"+
+		"If the old ones should go, run the command a second time without them", strings.Join(from, " and "), shellwords.Join(both))
 }
 
 // try is run for --dry-run.

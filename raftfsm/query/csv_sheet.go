@@ -1,6 +1,7 @@
 package query
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -14,22 +15,12 @@ import (
 // ownColumns come before those of the payload.
 var ownColumns = []string{"id", "topic", "event_id", "timestamp", "source"}
 
-const (
-	// A sheet without fields takes its columns from sheetEvents events, or fewer if their payloads have
-	// sheetBytes. It takes at most maxColumns, because some payloads use ids as names.
-	sheetEvents = 1000
-	sheetBytes  = 64 << 20
-	maxColumns  = 1000
-	// maxNamed is how many of the fields without a column a sheet remembers.
-	maxNamed = 5
-)
+// maxColumns limits the columns that a sheet finds itself, because some payloads use ids as names.
+const maxColumns = 1000
 
 // Sheet writes events as CSV for a spreadsheet, with the payload's fields as columns. It isn't safe for
 // concurrent use.
 type Sheet struct {
-	// LeftOut describes the values that had no column. A sheet with chosen fields doesn't look for them.
-	LeftOut LeftOut
-
 	w    io.Writer
 	line csvLine
 	// names has the heading of each column of the payload, and used records whether it has had a value.
@@ -39,24 +30,12 @@ type Sheet struct {
 	columns map[string]int
 	reader  *eval.Reader
 	// cells has the current event's value for each column.
-	cells []eval.Value
-	// Until the header is written, waiting has the events, whose payloads have waitingBytes.
-	hasHeader    bool
-	waiting      []oncelog.Record
-	waitingBytes int
+	cells     []eval.Value
+	hasHeader bool
 }
 
-// LeftOut counts the events with a value that a [Sheet] has no column for.
-type LeftOut struct {
-	// FirstID and LastID are the positions of the first and the last of these events to be written.
-	Events, FirstID, LastID uint64
-	// Fields has the first few names, and More is set if there are others.
-	Fields []string
-	More   bool
-}
-
-// NewSheet returns a sheet with a column for each field. Without fields, it takes those of the first
-// events. The error is an [*Error].
+// NewSheet returns a sheet with a column for each field. Without fields, you must pass all events to
+// [Sheet.AddColumns] before you add the first one. The error is an [*Error].
 func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 	s := &Sheet{w: w}
 	if len(fields) == 0 {
@@ -89,42 +68,19 @@ func (s *Sheet) addColumn(name string) {
 	s.cells = append(s.cells, eval.Value{})
 }
 
-// Add adds a line for an event. It may keep the event's payload until Flush.
-func (s *Sheet) Add(r *oncelog.Record) error {
-	if s.hasHeader {
-		return s.write(r)
-	}
-	s.waiting = append(s.waiting, *r)
-	s.waitingBytes += len(r.Payload)
-	if s.columns == nil || len(s.waiting) == sheetEvents || s.waitingBytes >= sheetBytes {
-		return s.Flush()
-	}
-	return nil
-}
+// AddColumns adds the missing columns for an event's fields. The error is an [*Error] if there are too many.
+func (s *Sheet) AddColumns(r *oncelog.Record) error { return s.load(r) }
 
-// Flush writes the header and the events that were waiting for it, unless it has done so before.
-func (s *Sheet) Flush() error {
+// WriteHeader writes the header, unless it's already written.
+func (s *Sheet) WriteHeader() error {
 	if s.hasHeader {
 		return nil
 	}
-	for i := range s.waiting {
-		s.load(&s.waiting[i])
-	}
-	waiting := s.waiting
 	s.hasHeader = true
-	s.waiting = nil
 	for _, name := range slices.Concat(ownColumns, s.names) {
 		s.addCell(name)
 	}
-	if err := s.line.writeTo(s.w); err != nil {
-		return err
-	}
-	for i := range waiting {
-		if err := s.write(&waiting[i]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.line.writeTo(s.w)
 }
 
 // Unused returns the chosen fields that no event had a value for.
@@ -137,8 +93,15 @@ func (s *Sheet) Unused() (fields []string) {
 	return fields
 }
 
-func (s *Sheet) write(r *oncelog.Record) error {
-	s.load(r)
+// Add writes an event's line, and before the first one the header. Unless the fields were chosen, it fails if
+// a field has no column.
+func (s *Sheet) Add(r *oncelog.Record) error {
+	if err := s.WriteHeader(); err != nil {
+		return err
+	}
+	if err := s.load(r); err != nil {
+		return err
+	}
 	s.line.add(strconv.FormatUint(r.ID, 10))
 	s.addCell(r.Topic)
 	s.addCell(r.EventID)
@@ -158,13 +121,13 @@ func (s *Sheet) write(r *oncelog.Record) error {
 func (s *Sheet) addCell(text string) { s.line.addText(oncelog.Value{Text: text}) }
 
 // load sets the cells to the values of an event. Until the header is written, it adds missing columns.
-func (s *Sheet) load(r *oncelog.Record) {
+func (s *Sheet) load(r *oncelog.Record) error {
 	s.reader.Load(&Event{Payload: r.Payload})
 	if s.columns == nil {
 		for i := range s.cells {
 			s.cells[i] = *s.reader.Value(i)
 		}
-		return
+		return nil
 	}
 	clear(s.cells)
 	for path, v := range s.reader.Leaves(r.Payload) {
@@ -176,30 +139,19 @@ func (s *Sheet) load(r *oncelog.Record) {
 		switch {
 		case ok:
 			s.cells[i] = v
-		case s.hasHeader && !v.Missing():
-			s.LeftOut.add(r.ID, name)
-		case !s.hasHeader && len(s.names) < maxColumns:
+		case s.hasHeader:
+			const format = "the CSV has no column for %.60q of event %d, because the selected events have changed; repeat the command"
+			return fmt.Errorf(format, name, r.ID)
+		case len(s.names) == maxColumns:
+			detail := fmt.Sprintf("choose the columns, because event %d brings the number of different fields above 1,000", r.ID)
+			return &Error{Parameter: "field", Detail: detail}
+		default:
+			s.columns[name] = len(s.names)
 			s.addColumn(name)
-			s.columns[name], s.cells[len(s.names)-1] = len(s.names)-1, v
+			s.cells[len(s.names)-1] = v
 		}
 	}
-}
-
-func (l *LeftOut) add(id uint64, field string) {
-	if l.Events == 0 {
-		l.FirstID = id
-	}
-	if l.LastID != id {
-		l.Events++
-		l.LastID = id
-	}
-	switch {
-	case slices.Contains(l.Fields, field):
-	case len(l.Fields) < maxNamed:
-		l.Fields = append(l.Fields, field)
-	default:
-		l.More = true
-	}
+	return nil
 }
 
 // dottedName returns the usual way to write the field at a path into the payload. It's never the name of

@@ -2,7 +2,7 @@ package query_test
 
 import (
 	"fmt"
-	"slices"
+	"io"
 	"strings"
 	"testing"
 
@@ -12,6 +12,11 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
+func sheetRecord(id int, payload string) *oncelog.Record {
+	e := oncelog.Event{Topic: "usage", EventID: fmt.Sprint("r", id), Source: "api", Payload: []byte(payload)}
+	return &oncelog.Record{ID: uint64(id), Event: e}
+}
+
 // sheetOf returns the lines of a sheet, without the five columns that every sheet has.
 func sheetOf(t *testing.T, fields []string, payloads ...string) (string, *query.Sheet) {
 	t.Helper()
@@ -19,10 +24,11 @@ func sheetOf(t *testing.T, fields []string, payloads ...string) (string, *query.
 	sheet, err := query.NewSheet(&out, fields)
 	require.NoError(t, err)
 	for i, payload := range payloads {
-		e := oncelog.Event{Topic: "usage", EventID: fmt.Sprint("r", i+1), Source: "api", Payload: []byte(payload)}
-		require.NoError(t, sheet.Add(&oncelog.Record{ID: uint64(i + 1), Event: e}))
+		require.NoError(t, sheet.AddColumns(sheetRecord(i+1, payload)))
 	}
-	require.NoError(t, sheet.Flush())
+	for i, payload := range payloads {
+		require.NoError(t, sheet.Add(sheetRecord(i+1, payload)))
+	}
 	var text strings.Builder
 	for line := range strings.Lines(out.String()) {
 		cells := strings.SplitN(line, ",", 6)
@@ -68,17 +74,15 @@ func TestTextStaysTextInASheet(t *testing.T) {
 	}
 }
 
-func TestASheetReportsFieldsWithoutAColumn(t *testing.T) {
+func TestASheetNeverLeavesOutAField(t *testing.T) {
 	t.Parallel()
-	payloads := append(slices.Repeat([]string{`{"a":1}`}, 999), `{"b":2}`, `{"unset":null}`, `{"a":3,"c":4,"d":{"e":5}}`, `{"c":6}`)
-	got, sheet := sheetOf(t, nil, payloads...)
-	require.Equal(t, "a,b\n"+strings.Repeat("1,\n", 999)+",2\n,\n3,\n,\n", got)
-	require.Equal(t, query.LeftOut{Events: 2, FirstID: 1002, LastID: 1003, Fields: []string{"c", "d.e"}}, sheet.LeftOut)
+	_, sheet := sheetOf(t, nil, `{"a":1}`)
+	require.ErrorContains(t, sheet.Add(sheetRecord(2, `{"a":1,"b":{"c":2}}`)), `no column for "b.c" of event 2`)
 
-	members := make([]string, 1006)
-	for i := range members {
-		members[i] = fmt.Sprintf(`"%d":1`, i)
+	sheet, err := query.NewSheet(io.Discard, nil)
+	require.NoError(t, err)
+	for id := 1; id <= 1000; id++ {
+		require.NoError(t, sheet.AddColumns(sheetRecord(id, fmt.Sprintf(`{"f%d":1}`, id))))
 	}
-	_, sheet = sheetOf(t, nil, "{"+strings.Join(members, ",")+"}")
-	require.Equal(t, query.LeftOut{Events: 1, FirstID: 1, LastID: 1, Fields: []string{"1000", "1001", "1002", "1003", "1004"}, More: true}, sheet.LeftOut)
+	require.ErrorContains(t, sheet.AddColumns(sheetRecord(1001, `{"f1001":1}`)), "above 1,000")
 }

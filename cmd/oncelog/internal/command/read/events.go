@@ -62,9 +62,10 @@ On a terminal, the command shows the newest 20 events, unless you set --newest,
 --limit, --after or --order. Otherwise, it shows all events.
 
 --output csv is for spreadsheets. After id, topic, event_id, timestamp and
-source, it has a column for each --field, or for each field in the payloads of
-the first 1,000 events. It puts a ' in front of a text that a spreadsheet would
-run as a formula, and of digits that it would change, such as 007.`,
+source, it has a column for each --field. Without that flag, it reads the events
+twice, first to find all their fields. It puts a ' in front of a text that a
+spreadsheet would run as a formula, and of digits that it would change, such
+as 007.`,
 		Example: `  oncelog events
   oncelog events --topic 'order.*' --since 1h
   oncelog events --where 'status>=500' --search timeout
@@ -100,7 +101,7 @@ run as a formula, and of digits that it would change, such as 007.`,
 func (o *eventsOptions) declare(flags *pflag.FlagSet) {
 	o.readOptions.declare(flags, cli.OutputCSV)
 	flagtype.ListVar(flags, &o.fields, "field",
-		"with --output csv, the `fields` of the payload that become columns (default: those of the first events)")
+		"with --output csv, the `fields` of the payload that become columns (default: all)")
 	flags.BoolVarP(&o.follow, "follow", "f", false, "continue with each new event as it is stored")
 	o.DeclareStored(flags)
 	flags.IntVar(&o.Query.Limit, "limit", 0, "maximum number of events; 0 for all")
@@ -142,15 +143,16 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 	o.WarnOfUntil()
 	shown := 0
 	consistency := cli.ConsistencyOf(o.consistency)
-	events := log.Events(ctx, o.Query, consistency)
-	if newest {
-		events = newestEvents(ctx, log, o.Query, consistency, o.newest)
+	read := func(q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+		if newest {
+			return o.WhileSearching(c, newestEvents(ctx, log, q, consistency, o.newest))
+		}
+		return o.WhileSearching(c, log.Events(ctx, q, consistency))
 	}
-	events = o.WhileSearching(c, events)
 	if o.Output == cli.OutputCSV {
-		shown, err = printCSV(c, events, o.fields)
+		shown, err = printCSV(c, read, o.Query, o.fields)
 	} else {
-		shown, err = o.printRows(c, events)
+		shown, err = o.printRows(c, read(o.Query))
 	}
 	if err != nil {
 		return err

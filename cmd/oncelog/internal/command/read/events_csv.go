@@ -3,15 +3,12 @@ package read
 import (
 	"bufio"
 	"cmp"
-	"fmt"
 	"io"
 	"iter"
-	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -29,14 +26,28 @@ func (o *eventsOptions) checkCSV() error {
 	return nil
 }
 
-// printCSV prints events as CSV, and then what the columns lack. It returns the number of events.
-func printCSV(c *console.Console, events iter.Seq2[oncelog.Record, error], fields []string) (n int, err error) {
+// eventReader returns the events of a query.
+type eventReader func(oncelog.Query) iter.Seq2[oncelog.Record, error]
+
+// printCSV prints a query's events as CSV, and returns their number. Without fields, it reads them twice, because the
+// header must name the fields of all events, which may not fit into memory.
+func printCSV(c *console.Console, read eventReader, q oncelog.Query, fields []string) (n int, err error) {
 	out := bufio.NewWriter(c.Out)
 	sheet, err := query.NewSheet(out, fields)
 	if err != nil {
 		return 0, err
 	}
-	err = cli.EachEvent(events, func(r *oncelog.Record) error {
+	if len(fields) == 0 {
+		last, err := findColumns(sheet, read(q))
+		if err != nil {
+			return 0, err
+		}
+		if last == 0 {
+			return 0, finishCSV(sheet, out)
+		}
+		q.Before = last + 1 // Events that arrive in the meantime may have other fields.
+	}
+	err = cli.EachEvent(read(q), func(r *oncelog.Record) error {
 		n++
 		return sheet.Add(r)
 	})
@@ -44,13 +55,8 @@ func printCSV(c *console.Console, events iter.Seq2[oncelog.Record, error], field
 		return 0, err // a header alone would look like a result
 	}
 	// The events that were read before an error are printed too.
-	sheetErr := sheet.Flush()
-	outErr := out.Flush()
-	err = cmp.Or(err, sheetErr, outErr)
-	if left := &sheet.LeftOut; left.Events > 0 {
-		c.Say(`warning: the CSV has no column for %s in %s; see "oncelog get %d", and choose the columns with --field`,
-			fieldsText(left), english.Count(left.Events, "event"), left.FirstID)
-	}
+	outErr := finishCSV(sheet, out)
+	err = cmp.Or(err, outErr)
 	if err == nil && n > 0 {
 		for _, field := range sheet.Unused() {
 			c.Say("no matching event has the field %q", field)
@@ -59,10 +65,24 @@ func printCSV(c *console.Console, events iter.Seq2[oncelog.Record, error], field
 	return n, err
 }
 
-func fieldsText(left *query.LeftOut) string {
-	text := strings.Join(cli.NamesOf(left.Fields, func(name string) string { return fmt.Sprintf("%.60q", name) }), ", ")
-	if left.More {
-		text += " and other fields"
+// findColumns gives a sheet the columns for some events, and returns their greatest position.
+func findColumns(sheet *query.Sheet, events iter.Seq2[oncelog.Record, error]) (last uint64, err error) {
+	for r, err := range events {
+		if err != nil {
+			return 0, err
+		}
+		if err := sheet.AddColumns(&r); err != nil {
+			return 0, cli.FlagFault(err)
+		}
+		last = max(last, r.ID)
 	}
-	return text
+	return last, nil
+}
+
+// finishCSV writes the header if there were no events, and whatever is still buffered.
+func finishCSV(sheet *query.Sheet, out *bufio.Writer) error {
+	if err := sheet.WriteHeader(); err != nil {
+		return err
+	}
+	return out.Flush()
 }

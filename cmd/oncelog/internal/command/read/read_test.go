@@ -2,6 +2,8 @@ package read
 
 import (
 	"errors"
+	"fmt"
+	"iter"
 	"strings"
 	"testing"
 	"time"
@@ -39,27 +41,48 @@ func TestCSVOfEventsSaysWhatItLacks(t *testing.T) {
 		events := func(yield func(oncelog.Record, error) bool) {
 			for id := uint64(1); id <= count; id++ {
 				e := oncelog.Event{Topic: "=t", EventID: "007", Source: "s", Timestamp: time.Unix(0, 0), Payload: []byte(`{"a":1}`)}
-				if id > 1000 {
-					e.Payload = []byte(`{"late":1}`)
+				if !yield(oncelog.Record{ID: id, Event: e}, nil) {
+					return
 				}
-				yield(oncelog.Record{ID: id, Event: e}, nil)
 			}
 			if failure != nil {
 				yield(oncelog.Record{}, failure)
 			}
 		}
 		var out, said strings.Builder
-		_, err := printCSV(console.New(nil, &out, &said), events, fields)
+		read := func(oncelog.Query) iter.Seq2[oncelog.Record, error] { return events }
+		_, err := printCSV(console.New(nil, &out, &said), read, oncelog.Query{}, fields)
 		require.ErrorIs(t, err, failure)
 		return result{out: out.String(), err: said.String()}
 	}
 	const header, line = "id,topic,event_id,timestamp,source", "1,'=t,'007,1970-01-01T00:00:00Z,s"
 	require.Equal(t, result{out: header + "\n"}, csvOf(0, nil))
 	require.Equal(t, result{out: header + ",b,a\n" + line + ",,1\n", err: `no matching event has the field "b"` + "\n"}, csvOf(1, nil, "b", "a"))
-	require.Equal(t, `warning: the CSV has no column for "late" in 2 events; see "oncelog get 1001", and choose the columns with --field`+"\n", csvOf(1002, nil).err)
 	lost := errors.New("lost")
 	require.Equal(t, result{}, csvOf(0, lost))
-	require.Equal(t, result{out: header + ",a\n" + line + ",1\n"}, csvOf(1, lost))
+	require.Equal(t, result{out: header + ",a\n" + line + ",1\n"}, csvOf(1, lost, "a"))
+	require.Equal(t, result{}, csvOf(1, lost), "the columns aren't known yet")
+}
+
+func TestCSVLeavesOutEventsThatArriveAfterItHasFoundTheColumns(t *testing.T) {
+	t.Parallel()
+	var stored []oncelog.Record
+	read := func(q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+		id := uint64(len(stored) + 1)
+		stored = append(stored, oncelog.Record{ID: id, Event: oncelog.Event{Payload: fmt.Appendf(nil, `{"f%d":7}`, id)}})
+		return func(yield func(oncelog.Record, error) bool) {
+			for _, r := range stored {
+				if q.Before > 0 && r.ID >= q.Before || !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+	var out strings.Builder
+	n, err := printCSV(console.New(nil, &out, &out), read, oncelog.Query{}, nil)
+	require.NoError(t, err)
+	require.Equal(t, 1, n)
+	require.Regexp(t, `^id,.*,source,f1\n1,.*,7\n$`, out.String())
 }
 
 // The digest is the longest value, and is only useful as a whole.

@@ -31,12 +31,29 @@ func TestMeterShowRegroupsLikeAggregate(t *testing.T) {
 	want("meter show users --by model", cli.ExitFailed, "only keeps customer, user")
 }
 
-func TestMeterCreateWarnsOfSeveralSums(t *testing.T) {
+func TestMeterCreateRejectsSeveralSums(t *testing.T) {
 	t.Parallel()
 	want := commandsAtNewNode(t)
-	want("meter create a -t call --sum input --sum output --json", cli.ExitGood, `"sum":"output"`, "only the last --sum counts", "--also-sum")
-	want("meter create b -t call --sum input,output --json", cli.ExitGood, `"sum":"input,output"`, "a single field named")
+	want("meter create a -t call --sum input --sum output", cli.ExitUsage, `can't be both "input" and "output"`, "--also-sum")
+	want("meter create a -t call --sum input,output", cli.ExitUsage, "takes one field", "--also-sum")
+	want("meter", cli.ExitGood, "no meters")
+	want("meter create a -t call --sum input --sum input --also-sum output --json", cli.ExitGood, `"sum":"input"`)
+	want("meter create b -t call --sum /payload/input,output --json", cli.ExitGood, `"sum":"/payload/input,output"`)
 	want("meter create c -t call --sum=", cli.ExitUsage, "must not be empty")
+}
+
+func TestAReadRejectsASecondSourceOrEventID(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("publish -t call --source a --event-id a {}", cli.ExitGood)
+	for _, command := range []string{"events", "aggregate", "export --dir " + t.TempDir()} {
+		for _, flag := range []string{"--source", "--event-id"} {
+			want(command+" "+flag+" a "+flag+" b", cli.ExitUsage, flag+` can't be both "a" and "b"`)
+		}
+	}
+	want("consume mailer --source a --source b", cli.ExitUsage, "--where source=")
+	want("events --source a --source a --event-id a", cli.ExitGood, "call")
+	want("events --where source=a --where source=b", cli.ExitGood, "call")
 }
 
 func TestMeterShowHasEachFunctionLikeAggregate(t *testing.T) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,8 @@ type Selection struct {
 	Since, Until, Zone string
 	// Warner is set by StartWarning.
 	Warner *Warner
+
+	eventID, source flagtype.Single
 }
 
 // The flags of all commands that read events.
@@ -49,6 +52,8 @@ func (s *Selection) Declare(flags *pflag.FlagSet) {
 func (s *Selection) DeclareStored(flags *pflag.FlagSet) {
 	flags.StringVar(&s.Query.EventID, "event-id", "", "only events with this event_id")
 	flags.StringVar(&s.Query.Source, "source", "", "only events from this source")
+	s.eventID.Wrap(flags.Lookup("event-id"))
+	s.source.Wrap(flags.Lookup("source"))
 	flags.Uint64Var(&s.Query.Before, "before", 0, "only events before this position, the id of an event")
 	flags.StringVar(&s.Since, "since", "",
 		"only events with this timestamp or a later one, such as 2026-01-01, today, this-month, or 1h for the last hour")
@@ -58,6 +63,9 @@ func (s *Selection) DeclareStored(flags *pflag.FlagSet) {
 
 // Complete sets the query from the flags, and checks it.
 func (s *Selection) Complete() error {
+	if err := cmp.Or(s.eventID.Check(), s.source.Check()); err != nil {
+		return Usagef("%w; run the command once for each", err)
+	}
 	if slices.Contains(s.Query.Search, "") { // usually a variable that isn't set
 		return Usagef(`--search "": must not be empty, because every text contains that`)
 	}

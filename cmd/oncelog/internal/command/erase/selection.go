@@ -12,7 +12,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -25,8 +24,6 @@ type Selection struct {
 	// Positions has the sorted positions in the arguments, and Selects is set if there are selectors instead.
 	Positions []uint64
 	Selects   bool
-
-	eventIDs, sources flagtype.Repeated
 }
 
 // ErrNoSelection means that a command has neither positions nor selectors.
@@ -37,24 +34,11 @@ func (s *Selection) Declare(flags *pflag.FlagSet) {
 	s.Selection.Declare(flags)
 	s.DeclareStored(flags)
 	s.Confirmation.Declare(flags)
-	s.eventIDs.Wrap(flags.Lookup("event-id"))
-	s.sources.Wrap(flags.Lookup("source"))
-}
-
-// checkSingle returns an error if a flag has different values. Unlike --topic and --where, it would only keep the last one.
-func checkSingle(name string, flag flagtype.Repeated) error {
-	if texts := slices.Compact(slices.Clone(flag.Texts)); len(texts) > 1 {
-		return cli.Usagef("--%s can't be both %q and %q; run the command once for each", name, texts[0], texts[1])
-	}
-	return nil
 }
 
 // Complete checks the arguments and flags. It rejects anything that may come from a shell variable
 // that isn't set, because the command would then erase other events than intended.
 func (s *Selection) Complete(args []string, changed func(string) bool) error {
-	if err := cmp.Or(checkSingle("event-id", s.eventIDs), checkSingle("source", s.sources)); err != nil {
-		return err
-	}
 	for _, arg := range args {
 		if err := s.addPositions(arg); err != nil {
 			return err

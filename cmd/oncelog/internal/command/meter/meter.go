@@ -239,7 +239,7 @@ func newCreate(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	var m oncelog.Meter
 	var after string
-	var sum sumFlag
+	var sum flagtype.Single
 	cmd := meterCommand(&q, &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a meter, and wait until it has counted the stored events",
@@ -274,7 +274,9 @@ removed balance back, or replaces one without a pause. Use the position that
     --after 0`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m.Name = name
-		m.Sum = sum.field
+		if err := sum.Check(); err != nil {
+			return cli.Usagef("%w; for more sums, use --also-sum", err)
+		}
 		if after != "" {
 			position, err := strconv.ParseUint(strings.ReplaceAll(after, ",", ""), 10, 64) // as tables print it
 			if err != nil {
@@ -285,7 +287,10 @@ removed balance back, or replaces one without a pause. Use the position that
 		if err := checkDefinition(&m); err != nil {
 			return err
 		}
-		sayEachWarning(c, slices.Concat(sum.warnings(), keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
+		if err := checkIfNew(ctx, log, &m); err != nil {
+			return err
+		}
+		sayEachWarning(c, slices.Concat(keepWarnings(&m), preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
 		sayWarnings(c, query.WindowWarnings(&m))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
@@ -294,7 +299,8 @@ removed balance back, or replaces one without a pause. Use the position that
 		"count the events of these topics, or of topics with a prefix, such as 'usage.*'")
 	flags.StringArrayVar(&m.Where, "where", nil,
 		"only count events that meet a `condition`, such as 'status<400'; repeat it for more")
-	flags.Var(&sum, "sum", "the `field` to add up (default: only count)")
+	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
+	sum.Wrap(flags.Lookup("sum"))
 	flagtype.ListVar(flags, &m.Also.Sum, "also-sum", "further `fields` to add up")
 	flagtype.ListVar(flags, &m.Also.Min, "min", "keep the least number in these `fields`")
 	flagtype.ListVar(flags, &m.Also.Max, "max", "keep the greatest number in these `fields`")
@@ -338,6 +344,28 @@ func checkDefinition(m *oncelog.Meter) error {
 		return cli.Usagef("%s", cli.WarningText(doubts[0]))
 	}
 	return nil
+}
+
+// checkIfNew returns a usage error for a likely mistake, unless the meter exists, so that a deployment can repeat it.
+func checkIfNew(ctx context.Context, log *client.Client, m *oncelog.Meter) error {
+	mistake := checkSum(m.Sum)
+	if mistake == nil {
+		return nil
+	}
+	_, err := log.Meter(ctx, m.Name, oncelog.Linearizable)
+	if errors.Is(err, oncelog.ErrNotFound) {
+		return cli.FlagFault(mistake)
+	}
+	return err
+}
+
+// checkSum rejects a list of fields, as "oncelog aggregate" takes it. A pointer is taken at its word.
+func checkSum(field string) error {
+	if !strings.Contains(field, ",") || strings.HasPrefix(field, "/") {
+		return nil
+	}
+	const detail = "takes one field; for more sums, use --also-sum, and for a name with a comma, a pointer such as /payload/a,b"
+	return &query.Error{Parameter: "sum", Value: field, Detail: detail}
 }
 
 func mayHaveEventsAfter(ctx context.Context, log *client.Client, position uint64) bool {

@@ -251,7 +251,7 @@ func TestANewBackupCoversWhatRetentionRemovedTooEarly(t *testing.T) {
 	m.export()
 	m.backUp()
 	m.publish(2, 3)
-	m.run("retention set usage --max-events 1")
+	m.run("retention set usage --max-events 1 --yes")
 	await(t, cli.ExitFailed, "retention", m.args("get 2")...)
 	m.export("--accept-gap")
 	m.backUp()

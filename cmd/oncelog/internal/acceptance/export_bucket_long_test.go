@@ -59,7 +59,7 @@ func (e *bucketExport) publish(events int) {
 
 // removeThrough lets retention remove the events up to a position.
 func (e *bucketExport) removeThrough(id int) {
-	good(e.t, "", "retention", "set", "usage", "--max-events", strconv.Itoa(e.published-id), e.target)
+	good(e.t, "", "retention", "set", "usage", "--max-events", strconv.Itoa(e.published-id), "--yes", e.target)
 	await(e.t, cli.ExitFailed, "retention", "get", strconv.Itoa(id), e.target)
 	good(e.t, "", "retention", "remove", "usage", e.target)
 }

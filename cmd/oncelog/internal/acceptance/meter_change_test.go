@@ -151,7 +151,7 @@ func TestNoCommandRemovesAProtectedMeter(t *testing.T) {
 	changed := saveDefinitions(t, definition+"alias = 'usd=cost'\nprotect = false")
 	require.Regexp(t, `LOSS +meter wallet +alias \["usd=cost"\], no longer protect`, run(cli.ExitGood, "apply --allow-loss "+changed).out)
 	run(cli.ExitGood, "apply --check --strict "+changed)
-	removal := run(cli.ExitGood, "meter remove wallet").err
+	removal := run(cli.ExitGood, "meter remove wallet --yes").err
 	require.Contains(t, removal, "the meter was changed")
 	require.NotContains(t, removal, "meter create")
 }

@@ -50,7 +50,7 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 
 	require.JSONEq(t, `{"dry_run":true,"meter":"rpm","windows":2,"events":2}`, good(t, "", args("meter keep rpm 1h --dry-run -o json")...))
 	require.Contains(t, said("meter keep rpm 1d --dry-run"), "for 1 day removes no windows now")
-	require.Contains(t, said("meter keep rpm 1h"), "permanently remove up to 2 windows with the totals of 2 events")
+	require.Contains(t, said("meter keep rpm 1h --yes"), "permanently remove up to 2 windows with the totals of 2 events")
 	require.Eventually(t, func() bool { return do(t, "", args("meter show rpm --at 2h")...).status != cli.ExitGood }, time.Minute, 10*time.Millisecond)
 	require.Regexp(t, `the totals begin at \S+, because earlier windows expire`, said("meter show rpm"))
 	require.Contains(t, said("meter show rpm --at 30m"), "--at selects one window (minute)")

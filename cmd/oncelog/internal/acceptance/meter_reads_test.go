@@ -127,7 +127,7 @@ func TestMeterShowOnlyPointsAtEventsThatExist(t *testing.T) {
 	run(cli.ExitGood, `publish -t usage {"customer":"acme","usd":1}`)
 	run(cli.ExitGood, "meter create euros -t grant --sum eur")
 	require.Contains(t, run(cli.ExitGood, "meter show wallet").err, `see "oncelog get 1"`)
-	run(cli.ExitGood, "retention set usage --max-events 1")
+	run(cli.ExitGood, "retention set usage --max-events 1 --yes")
 	testenv.Eventually(t, func() bool {
 		return run(cli.ExitGood, "aggregate usage -o csv").out == "count\n1\n"
 	}, time.Minute, 50*time.Millisecond)

@@ -105,7 +105,7 @@ func TestTheManualMovesABalanceWithoutAPause(t *testing.T) {
 	want("hold --event-id c --limit wallet2=0"+usage, cli.ExitGood)
 	want("hold --event-id d --limit wallet2=0"+usage, cli.ExitFailed, "over the limit")
 	want("publish --event-id b"+usage, cli.ExitGood)
-	want(remove, cli.ExitGood, "--after 1")
+	want(remove+" --yes", cli.ExitGood, "--after 1")
 	want("publish --event-id c"+usage, cli.ExitGood)
 	want(showNew, cli.ExitGood, "acme,3,30,0,0")
 }
@@ -138,12 +138,12 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	}
 	// The log records its own time once a minute, so --max-events takes effect sooner than --max-age.
 	good(t, "", "publish", "-t", "usage", `{"customer":"acme","usd":7}`, "--targets="+address)
-	good(t, "", "retention", "set", "usage", "--max-events", "1", "--targets="+address)
+	good(t, "", "retention", "set", "usage", "--max-events", "1", "--yes", "--targets="+address)
 	require.Eventually(t, func() bool {
 		stats, err := log.Stats(t.Context(), oncelog.Linearizable)
 		return err == nil && stats.Unique == 3 && stats.Retained == 2
 	}, 2*time.Minute, 50*time.Millisecond)
-	removal := said("meter remove wallet")
+	removal := said("meter remove wallet --yes")
 	require.Contains(t, removal, "backup")
 	require.NotContains(t, removal, "meter create")
 	require.Contains(t, said(createWallet+" --after 0"), "backup")

@@ -101,7 +101,7 @@ starts (UTC)  expires              valid  granted   used  left  overage
 	want("erase -t usage --where customer=acme --meters --yes", cli.ExitUsage, "wallet counts usage, grant")
 	want("erase -t grant --where customer=acme --dry-run", cli.ExitGood, "wallet")
 	want("erase --where customer=acme --meters --dry-run", cli.ExitGood, "9999-01-01", "2 events and 1 row in 1 meter")
-	want("meter remove wallet", cli.ExitGood, "all its balances are gone")
+	want("meter remove wallet --yes", cli.ExitGood, "all its balances are gone")
 }
 
 func TestAPeriodsUsageOnTheCommandLine(t *testing.T) {

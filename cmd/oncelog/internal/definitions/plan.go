@@ -166,11 +166,6 @@ func (p *Plan) needPosition(t table, after uint64, remedy string) {
 	}
 }
 
-// isTighter reports whether a limit is lower than it was. 0 means no limit.
-func isTighter[N ~int | ~int64 | ~uint64](from, to N) bool {
-	return to != 0 && (from == 0 || to < from)
-}
-
 // asSet returns a list whose order doesn't matter in a form that can be compared.
 func asSet(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
 

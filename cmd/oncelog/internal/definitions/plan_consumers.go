@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -57,7 +58,7 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 		if !p.state.may(access.Consume) {
 			p.needAdmin(c.table, reselects)
 		}
-	case isTighter(has.MaxAttempts, put.MaxAttempts):
+	case preview.IsTighter(has.MaxAttempts, put.MaxAttempts):
 		step.Loss = true
 		step.Detail += ", can turn failing events into dead letters"
 	}

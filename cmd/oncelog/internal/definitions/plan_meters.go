@@ -162,7 +162,7 @@ func (p *Plan) planKeep(m listed[oncelog.Meter]) {
 	p.needAdmin(m.table, "keep")
 	p.needNoPause(m.table, "keep")
 	p.doubtKeep(m)
-	step := Step{Action: Change, Loss: isTighter(keepOf(has.Meter), keepOf(m.want)), sets: newKeep(m.want.Keep), isLate: true}
+	step := Step{Action: Change, Loss: preview.IsTighter(keepOf(has.Meter), keepOf(m.want)), sets: newKeep(m.want.Keep), isLate: true}
 	step.Detail = fmt.Sprintf("keep %s to %s", cmp.Or(has.Keep, oncelog.KeepForever), m.want.Keep)
 	if step.Loss {
 		step.Detail += ", removes older rows"

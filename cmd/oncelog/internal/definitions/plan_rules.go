@@ -26,15 +26,11 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 	if has != nil && !has.Literal && len(differences(ruleKeys, *has, r.want)) == 0 {
 		return
 	}
-	// A new rule takes its topics from a more general rule, so that rule decides whether they lose anything. A literal
-	// rule only covers one topic of the prefix that replaces it, so both comparisons count there.
-	patterns := slices.DeleteFunc(slices.Clone(p.state.rules), func(r oncelog.RetentionRule) bool { return r.Literal })
-	followed := ruleset.Finder(patterns)(r.name)
-	step := Step{Action: Create, Loss: keepsLess(followed, r.want), sets: r.want, isLate: true}
+	step := Step{Action: Create, Loss: preview.Tightens(p.state.rules, r.want), sets: r.want, isLate: true}
 	if has != nil {
 		step.Action = Change
-		step.Loss = step.Loss || keepsLess(*has, r.want)
 	}
+	followed := preview.Followed(p.state.rules, r.want)
 	step.Detail = cmp.Or(describe(differences(ruleKeys, followed, r.want)), "the same limits as before")
 	if r.want.Forever {
 		step.Detail = "keeps all events"
@@ -48,11 +44,6 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 	if step.Loss {
 		p.warnOfMeters(r)
 	}
-}
-
-func keepsLess(from, to oncelog.RetentionRule) bool {
-	return isTighter(from.MaxAge, to.MaxAge) || isTighter(from.MaxEvents, to.MaxEvents) ||
-		isTighter(from.MaxBytes, to.MaxBytes) || isTighter(from.KeepKeys, to.KeepKeys)
 }
 
 // doubtMinutes adds the warning of [cli.DoubtMinutes] for a key.

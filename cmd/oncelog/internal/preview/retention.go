@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
 // Excess is how many events of a topic exceed a retention rule.
@@ -18,6 +19,28 @@ type Excess struct {
 // Reaches reports whether a rule covers one of some topics or prefixes, or lies within such a prefix.
 func Reaches(rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule, topics oncelog.TopicPatterns) bool {
 	return slices.ContainsFunc(topics, func(topic string) bool { return ruleOf(topic) == rule }) || topics.Match(rule.Topic)
+}
+
+// Followed returns the rule that a new rule takes its topics from: the one that it replaces, or a more general one.
+func Followed(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) oncelog.RetentionRule {
+	patterns := slices.DeleteFunc(slices.Clone(rules), func(r oncelog.RetentionRule) bool { return r.Literal })
+	return ruleset.Finder(patterns)(rule.Topic)
+}
+
+// Tightens reports whether a new rule keeps less of anything than its topics keep under the current rules.
+func Tightens(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) bool {
+	// A literal rule only covers one topic of the prefix that replaces it, so both comparisons count there.
+	return keepsLess(Followed(rules, rule), rule) || keepsLess(ruleset.Finder(rules)(rule.Topic), rule)
+}
+
+func keepsLess(from, to oncelog.RetentionRule) bool {
+	return IsTighter(from.MaxAge, to.MaxAge) || IsTighter(from.MaxEvents, to.MaxEvents) ||
+		IsTighter(from.MaxBytes, to.MaxBytes) || IsTighter(from.KeepKeys, to.KeepKeys)
+}
+
+// IsTighter reports whether a limit is lower than it was. 0 means no limit.
+func IsTighter[N ~int | ~int64 | ~uint64](from, to N) bool {
+	return to != 0 && (from == 0 || to < from)
 }
 
 // Rule returns the topics that exceed a rule. ruleOf finds a topic's rule once all new rules are set.

@@ -70,7 +70,7 @@ class AWallet(unittest.TestCase):
         self.log.publish("grant", {"customer": "bolt", "usd": 10, "expires": "2027-01-01T00:00:00Z"})
         self.use("acme/expired", BEFORE, usd=9)
         self.use("acme/kept", BEFORE, usd=1)
-        shell("bin/oncelog retention set usage --max-events 1")
+        shell("bin/oncelog retention set usage --max-events 1 --yes")
         deadline = time.monotonic() + 100
         while self.log.aggregate(topics="usage").rows[0]["count"] > 1:
             self.assertLess(time.monotonic(), deadline)

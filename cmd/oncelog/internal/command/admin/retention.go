@@ -129,13 +129,12 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		Long: `Set the rule of a topic or a prefix, or the default rule.
 
 The command reports how many events the rule would remove now. If there are any,
-or if --max-age is less than a day, it asks first if you have typed it. A script
-in a terminal's foreground only asks if events would go, and continues after
-10 s without an answer. Without a terminal, it doesn't ask or need --yes.
+or if counting fails, it asks first. Without a terminal, it then needs --yes.
+It never asks for a rule that is at most as strict as the current one.
 
 Each event leaves a key, so a topic only stops growing with --keep-keys. A later
 retry is then never stored if it has its original timestamp, but can count twice
-with a new one. This flag always asks, and needs --yes without a terminal.
+with a new one. So the command also asks before keys can expire sooner.
 
 In a duration, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog retention set --max-age 30d
@@ -166,10 +165,16 @@ In a duration, m means minutes: for a month, write 30d.`,
 				c.Say("warning: %s", warning)
 			}
 		}
+		rules, err := log.Retention(ctx)
+		if err != nil {
+			return err
+		}
 		if dryRun {
 			return previewRetention(ctx, c, q.Output, log, rule)
 		}
-		if err := confirmRule(ctx, c, log, rule, yes); err != nil {
+		mayRemove := describeRule(ctx, c, log, "The rule", rule)
+		warnOfPermanentKeys(c, rules, rule)
+		if err := confirmRule(ctx, c, rules, rule, mayRemove, yes); err != nil {
 			return err
 		}
 		if err := log.SetRetention(ctx, rule); err != nil {
@@ -200,8 +205,7 @@ func newRetentionRemove(c *console.Console) *cobra.Command {
 		Long: `Remove the rule of a topic or a prefix, or the default rule.
 
 Its topics then follow the next more general rule, which may remove their events.
-On a terminal, the command asks before that happens. Without a terminal, it
-doesn't ask or need --yes.`,
+The command asks before that happens. Without a terminal, it then needs --yes.`,
 		Args:              cli.MaxArgs(1),
 		ValidArgsFunction: cli.Completion(&q.Targets, cli.TopicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) error {

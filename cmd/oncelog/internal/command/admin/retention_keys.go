@@ -70,15 +70,11 @@ func describeKeys(ctx context.Context, c *console.Console, log *client.Client, r
 	}
 }
 
-// warnOfPermanentKeys warns if a rule replaces one with keep-keys, because the flag is easy to forget. If it can't tell,
-// it says nothing.
-func warnOfPermanentKeys(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule) {
+// warnOfPermanentKeys warns if a rule replaces one with keep-keys, because the flag is easy to forget.
+func warnOfPermanentKeys(c *console.Console, rules []oncelog.RetentionRule, rule oncelog.RetentionRule) {
 	if rule.KeepKeys > 0 || rule.Forever || rule.Topic == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
-	defer cancel()
-	rules, _ := log.Retention(ctx)
 	if keep := ruleset.Finder(rules)(rule.Topic).KeepKeys; keep > 0 {
 		c.Say("%s", c.Wrap("warning: these keys will no longer expire, unless you add --keep-keys "+flagtype.DurationText(keep)))
 	}

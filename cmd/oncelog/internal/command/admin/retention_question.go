@@ -2,49 +2,56 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
-// confirmRule reports what a new rule would do, and asks if it could be a costly mistake. Without --keep-keys, it
-// never blocks a script.
-func confirmRule(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule, yes bool) error {
-	risk, err := describeRule(ctx, c, log, "The rule", rule)
-	if err != nil {
-		return err
+// confirmRule asks before a rule removes events or lets keys expire. A rule that is at most as strict as the current
+// rules needs no answer, so that a deployment can repeat it.
+func confirmRule(
+	ctx context.Context, c *console.Console, rules []oncelog.RetentionRule, rule oncelog.RetentionRule, mayRemove, yes bool,
+) error {
+	rules = inForce(rules)
+	asking := cli.Confirmation{Yes: yes}
+	switch {
+	case preview.Tightens(rules, oncelog.RetentionRule{Topic: rule.Topic, KeepKeys: rule.KeepKeys}):
+		return asking.Confirm(ctx, c, "Expired keys can't be brought back.")
+	case mayRemove && preview.Tightens(rules, rule):
+		return asking.Confirm(ctx, c, "Removed events can't be brought back.")
 	}
-	warnOfPermanentKeys(ctx, c, log, rule)
-	if rule.KeepKeys > 0 {
-		return (&cli.Confirmation{Yes: yes}).Confirm(ctx, c, "Expired keys can't be brought back.")
-	}
-	if yes {
-		return nil
-	}
-	return cli.ConfirmRisk(ctx, c, risk, "the rule")
+	return nil
 }
 
-// describeRule reports what a rule would do, in a sentence that begins with subject.
+// inForce returns the rules as they work now. A paused rule keeps everything.
+func inForce(rules []oncelog.RetentionRule) []oncelog.RetentionRule {
+	rules = slices.Clone(rules)
+	for i, r := range rules {
+		if r.Resting {
+			rules[i] = oncelog.RetentionRule{Topic: r.Topic, Literal: r.Literal, Forever: true}
+		}
+	}
+	return rules
+}
+
+// describeRule reports what a rule would do, in a sentence that begins with subject. mayRemove is set if the rule would
+// remove events now, or if counting them has failed.
 func describeRule(
 	ctx context.Context, c *console.Console, log *client.Client, subject string, rule oncelog.RetentionRule,
-) (cli.Risk, error) {
+) (mayRemove bool) {
 	if rule.Forever {
-		return cli.Harmless, nil
+		return false
 	}
 	counting, cancel := context.WithTimeout(ctx, cli.MaxCounting)
 	defer cancel()
 	topics, err := excessOf(counting, log, rule)
-	if _, isDown := errors.AsType[*client.NotListeningError](err); isDown {
-		return cli.Doubtful, err
-	}
 	var events uint64
 	for _, t := range topics {
 		events += t.Events
@@ -62,19 +69,10 @@ func describeRule(
 	c.Say("%s", c.Wrap(subject+" "+effect+"."))
 	warnOfEndingHistories(counting, c, log, rule)
 	describeKeys(ctx, c, log, rule)
-
-	// 18m may have been meant as months, even if no event is that old yet.
-	isShort := rule.MaxAge > 0 && rule.MaxAge < 24*time.Hour
-	switch {
-	case events > 0:
-		return cli.Removing, nil
-	case err != nil || isShort || rule.KeepKeys > 0:
-		return cli.Doubtful, nil
-	}
-	return cli.Harmless, nil
+	return events > 0 || err != nil
 }
 
-// confirmRemoval describes the rule that takes over when a topic's rule is removed, and asks on a terminal.
+// confirmRemoval describes the rule that takes over when a topic's rule is removed, and asks as if that rule were set.
 func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client, topic string, yes bool) error {
 	rules, err := log.Retention(ctx)
 	if err != nil {
@@ -85,15 +83,12 @@ func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client,
 		return nil // the removal reports that
 	}
 	removed := rules[i]
-	rules = slices.Delete(rules, i, i+1)
-	next := ruleset.Finder(rules)(topic)
+	others := slices.Delete(slices.Clone(rules), i, i+1)
+	next := ruleset.Finder(others)(topic)
 	if next == (oncelog.RetentionRule{}) || next.Resting {
 		return nil
 	}
 	next.Topic, next.Literal = removed.Topic, removed.Literal // so only the removed rule's topics count
-	risk, err := describeRule(ctx, c, log, "The more general rule", next)
-	if err != nil || yes || risk == cli.Harmless {
-		return err
-	}
-	return c.Confirm(ctx, "Continue? [y/N]", "y", "Y", "yes")
+	mayRemove := describeRule(ctx, c, log, "The more general rule", next)
+	return confirmRule(ctx, c, rules, next, mayRemove, yes)
 }

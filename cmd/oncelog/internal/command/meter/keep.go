@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/english"
@@ -21,7 +22,7 @@ import (
 // keepOptions are the flags of meter keep.
 type keepOptions struct {
 	cli.ClientOptions
-	dryRun, yes bool
+	cli.Confirmation
 }
 
 func newKeep(c *console.Console) *cobra.Command {
@@ -33,8 +34,9 @@ func newKeep(c *console.Console) *cobra.Command {
 Older rows are then removed, but time without a leader doesn't count. This can't
 be undone, and a longer duration doesn't bring any rows back.
 
-The command reports how many windows it would remove now, and asks like
-"oncelog retention set". Without a terminal, it doesn't ask or need --yes.
+The command reports how many windows it would remove now. If there are any, or
+if counting fails, it asks first. Without a terminal, it then needs --yes. It
+never asks for a duration that is at least as long as the current one.
 
 In DURATION, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog meter keep rpm 6h
@@ -48,8 +50,8 @@ In DURATION, m means minutes: for a month, write 30d.`,
 		}
 		return o.set(ctx, c, log, args[0], args[1])
 	})
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show how many windows would be removed now")
-	cmd.Flags().BoolVar(&o.yes, "yes", false, "don't ask for confirmation")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show how many windows would be removed now")
+	cmd.Flags().BoolVar(&o.Yes, "yes", false, "don't ask for confirmation")
 	return cmd
 }
 
@@ -67,15 +69,16 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	}
 	lost, err := countExpiring(ctx, log, &m, plan, keep)
 	switch {
-	case o.dryRun && err != nil:
+	case o.DryRun && err != nil:
 		return err
-	case o.dryRun:
+	case o.DryRun:
 		return o.showDryRun(c, name, keep, lost)
 	case keep > 0:
 		c.Say("%s", c.Wrap(describeKeep(name, keep, lost, err)))
 	}
-	if !o.yes {
-		if err := cli.ConfirmRisk(ctx, c, riskOf(keep, lost, err), "the duration"); err != nil {
+	mayRemove := lost.windows > 0 || err != nil
+	if mayRemove && preview.IsTighter(keepInForce(&m), keep) {
+		if err := o.Confirm(ctx, c, "Removed rows can't be brought back."); err != nil {
 			return err
 		}
 	}
@@ -147,16 +150,13 @@ func describeKeep(name string, keep time.Duration, lost expiring, countErr error
 	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(keep), effect)
 }
 
-func riskOf(keep time.Duration, lost expiring, countErr error) cli.Risk {
-	// 18m may have been meant as months, even if no window has ended yet.
-	isShort := keep > 0 && keep < 24*time.Hour
-	switch {
-	case lost.windows > 0:
-		return cli.Removing
-	case countErr != nil || isShort:
-		return cli.Doubtful
+// keepInForce returns how long a meter keeps its rows now, or 0 for forever.
+func keepInForce(m *oncelog.MeterStatus) time.Duration {
+	if m.Paused {
+		return 0
 	}
-	return cli.Harmless
+	keep, _ := query.ParseDuration(m.Keep) // "" gives 0
+	return keep
 }
 
 func (o *keepOptions) showDryRun(c *console.Console, name string, keep time.Duration, lost expiring) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -22,8 +21,9 @@ func newRemove(c *console.Console) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "Remove a meter with all its totals",
 		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
-rejected. On a terminal, the command asks first. Without a terminal, it doesn't
-ask or need --yes. To prevent a removal, use "oncelog meter change --protect".
+rejected. On a terminal, the command asks first. Without a terminal, it needs
+--yes for a balance, or if retention has removed events of the meter's topics.
+To prevent a removal, use "oncelog meter change --protect".
 
 A new meter can only count the events that are still stored. For a balance, this
 prints the command that builds it again. If retention has removed any of its
@@ -37,9 +37,11 @@ usage or grants, or if it was changed, only a backup can bring it back.`,
 			return fmt.Errorf("the meter %s is protected; to remove it, first run: %s",
 				name, cli.MeterCommand("change", name, "--protect=false"))
 		}
-		loss := whyNoRebuild(ctx, log, &m)
-		if _, canAsk := c.Keyboard(ctx); canAsk {
-			if err := asking.Confirm(ctx, c, removalWarning(&m.Meter, loss)); err != nil {
+		missing := checkStoredEvents(ctx, log, &m)
+		loss := whyNoRebuild(&m, missing)
+		// A script only needs --yes if a new meter may not get the same totals.
+		if _, canAsk := c.Keyboard(ctx); canAsk || m.IsBalance() || missing != nil {
+			if err := asking.Confirm(ctx, c, removalWarning(&m.Meter, loss, missing)); err != nil {
 				return err
 			}
 		}
@@ -60,30 +62,29 @@ usage or grants, or if it was changed, only a backup can bring it back.`,
 	return cmd
 }
 
-// whyNoRebuild explains why a meter's balances can't be built again, or returns "".
-func whyNoRebuild(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) string {
+// whyNoRebuild explains why a meter's balances can't be built again, or returns "". missing is the result of
+// checkStoredEvents.
+func whyNoRebuild(m *oncelog.MeterStatus, missing error) string {
 	const format = "They can't be rebuilt, because %s. Only a backup can bring them back."
 	switch {
 	case !m.IsBalance() || !m.Ready:
 		return ""
 	case m.Revisions != nil:
 		return fmt.Sprintf(format, "the meter was changed, and a new one would read all events with one definition")
-	case lacksEvents(ctx, log, m):
+	case errors.Is(missing, oncelog.ErrTrimmed):
 		return fmt.Sprintf(format, "retention has removed some of their events")
 	}
 	return ""
 }
 
-// lacksEvents reports whether retention is known to have removed events that rebuilding a balance would need.
-func lacksEvents(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) bool {
-	q := oncelog.Query{
-		Allowed: append(slices.Clone(m.Topics), m.Grants), After: m.CountsAfter, Whole: m.CountsAfter + 1, Limit: 1,
-	}
-	err := cli.EachEvent(log.Events(ctx, q, oncelog.Linearizable), func(*oncelog.Record) error { return nil })
-	return errors.Is(err, oncelog.ErrTrimmed)
+// checkStoredEvents returns an [oncelog.ErrTrimmed] if retention has removed events that rebuilding a meter would need,
+// and another error if it can't tell.
+func checkStoredEvents(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) error {
+	q := oncelog.Query{Allowed: m.AllTopics(), After: m.CountsAfter, Whole: m.CountsAfter + 1, Limit: 1}
+	return cli.EachEvent(log.Events(ctx, q, oncelog.Linearizable), func(*oncelog.Record) error { return nil })
 }
 
-func removalWarning(m *oncelog.Meter, loss string) string {
+func removalWarning(m *oncelog.Meter, loss string, missing error) string {
 	if loss != "" {
 		return fmt.Sprintf("This removes all balances and statements of %s, including credit that was paid for. %s",
 			m.Name, loss)
@@ -92,5 +93,12 @@ func removalWarning(m *oncelog.Meter, loss string) string {
 		return fmt.Sprintf("This removes all balances of %s, including credit that was paid for. "+
 			"If any of their events were removed or erased, you can't get the same balances back.", m.Name)
 	}
-	return fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
+	warning := fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
+	switch {
+	case errors.Is(missing, oncelog.ErrTrimmed):
+		return warning + " A new meter would lack the events that retention has removed."
+	case missing != nil:
+		return fmt.Sprintf("%s A new meter may lack events, but checking that has failed (%v).", warning, missing)
+	}
+	return warning
 }

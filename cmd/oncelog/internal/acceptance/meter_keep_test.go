@@ -38,8 +38,6 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	for _, months := range []string{
 		"apply --dry-run " + saveDefinitions(t, "[meter.budget]\ntopic = 'other'\nwindow = '3m'\nkeep = '1y'"),
 		"meter create budget -t other --window 1m --keep 1y",
-		"meter create monthly -t other --window month --keep 18m", "meter keep monthly 18m --dry-run", "meter keep rpm 1y6m --dry-run",
-		"retention set other --max-age 1y6m --dry-run", "retention set other --max-age 1y --keep-keys 1y6m --dry-run",
 	} {
 		require.Contains(t, said(months), "m means minutes", months)
 	}
@@ -58,6 +56,47 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	require.Contains(t, said("meter show rpm"), `1 event arrived after the window had expired; see "oncelog get 4"`)
 	require.NotContains(t, said("meter show rpm --at now"), "expired", "a late event belongs to no window that is kept")
 	require.NotContains(t, said("meter create rpm -t call --window minute --keep 1h"), "expired")
+}
+
+func TestMinutesThatLookLikeMonthsAreRejected(t *testing.T) {
+	t.Parallel()
+	run := runsAtNewNode(t)
+	run(cli.ExitGood, "meter create daily -t call --window day")
+	run(cli.ExitGood, "meter create rpm -t call --window minute --keep 6m")
+	before := run(cli.ExitGood, "definitions").out
+	for line, remedy := range map[string]string{
+		"retention set --max-age 6m --yes":                  "180d, and for minutes, write 360s",
+		"retention set a --max-age 1y6m --dry-run":          "number of days",
+		"retention set a --max-age 1y --keep-keys 1y6m":     `--keep-keys "1y6m"`,
+		"meter create monthly -t a --window 30d --keep 12m": "1y, and for minutes, write 720s",
+		"meter keep daily 18m --yes":                        "540d",
+		"meter keep rpm 1y6m":                               "number of days",
+	} {
+		assert.Contains(t, run(cli.ExitUsage, line).err, remedy, line)
+	}
+	for _, text := range []string{
+		"retention.a.max-age = '36m'",
+		"meter.daily = {topic = 'call', window = 'day', keep = '3m'}",
+		"meter.monthly = {topic = 'call', window = 'month', keep = '24m'}",
+	} {
+		assert.Regexp(t, "definitions.toml:1: .*m means minutes", run(cli.ExitFailed, "apply --allow-loss "+saveDefinitions(t, text)).err)
+	}
+	require.Equal(t, before, run(cli.ExitGood, "definitions").out)
+
+	// Each second line repeats what exists.
+	for _, line := range []string{
+		"retention set a --max-age 360s", "retention set a --max-age 6m",
+		"meter keep daily 180s", "meter keep daily 3m",
+		"meter create monthly -t a --window month --keep 720s", "meter create monthly -t a --window month --keep 12m",
+		"retention set b --max-age 5m",
+		"apply " + saveDefinitions(t, "retention.a.max-age = '6m'\nmeter.daily = {topic = 'call', window = 'day', keep = '3m'}"),
+	} {
+		assert.NotContains(t, run(cli.ExitGood, line).err, "m means minutes", line)
+	}
+	exported := run(cli.ExitGood, "definitions").out
+	require.Regexp(t, `(?s)keep = "180s".*keep = "720s".*keep = "6m".*max-age = "360s".*max-age = "5m"`, exported)
+	run(cli.ExitGood, "apply --check --strict "+saveDefinitions(t, exported))
+	runsAtNewNode(t)(cli.ExitGood, "apply --allow-loss "+saveDefinitions(t, exported))
 }
 
 func TestMeterCommandsPassOnTheDoubtsOfANode(t *testing.T) {

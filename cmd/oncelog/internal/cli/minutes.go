@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"regexp"
 	"time"
 
@@ -8,23 +9,46 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-var (
-	onlyMinutes = regexp.MustCompile(`^[0-9.]+m$`)
-	// minutesAsMonths matches an m where a date has its months, as in 1y6m or 6m15d.
-	minutesAsMonths = regexp.MustCompile(`y[0-9.]+m($|[^s])|m[0-9.]+[wd]`)
-)
-
-// DoubtMinutes returns a warning if a duration has an m that probably stands for months, or else "". On its own, an m is
-// only doubtful if expectsLong is set.
-func DoubtMinutes(text string, expectsLong bool) string {
-	if minutesAsMonths.MatchString(text) || expectsLong && onlyMinutes.MatchString(text) {
-		return "in " + text + ", m means minutes; for months, write a number of days, such as 90d"
-	}
-	return ""
+// usualMonths has the minutes that are usually meant as months, each with the duration to write instead.
+var usualMonths = map[string]string{
+	"1m": "30d", "2m": "60d", "3m": "90d", "6m": "180d", "12m": "1y", "18m": "540d", "24m": "2y", "36m": "3y",
 }
 
-// HasShortWindows reports whether a meter's windows are shorter than a day, so that a keep of minutes is plausible.
-func HasShortWindows(m *oncelog.Meter) bool {
+// minutesAsMonths matches an m where a date has its months, as in 1y6m or 6m15d.
+var minutesAsMonths = regexp.MustCompile(`y[0-9.]+m($|[^s])|m[0-9.]+[wd]`)
+
+// CheckMinutes returns a [*query.Error] if a parameter's duration has an m that probably stands for months. On its own,
+// an m is only rejected if expectsLong is set.
+func CheckMinutes(parameter, text string, expectsLong bool) error {
+	detail := "m means minutes; for months, write a number of days, such as "
+	switch months, isUsual := usualMonths[text]; {
+	case isUsual && expectsLong:
+		detail += fmt.Sprintf("%s, and for minutes, write %s", months, InSeconds(text))
+	case minutesAsMonths.MatchString(text):
+		detail += "90d"
+	default:
+		return nil
+	}
+	return &query.Error{Parameter: parameter, Value: text, Detail: detail}
+}
+
+// CheckRuleMinutes is [CheckMinutes] for the durations of a rule.
+func CheckRuleMinutes(maxAge, keepKeys string) error {
+	if err := CheckMinutes("max-age", maxAge, true); err != nil {
+		return err
+	}
+	return CheckMinutes("keep-keys", keepKeys, false)
+}
+
+// CheckKeepMinutes is [CheckMinutes] for a meter's keep. Minutes are plausible if its windows are shorter than a day.
+func CheckKeepMinutes(m *oncelog.Meter, keep string) error {
 	length, err := query.ParseDuration(m.Window)
-	return m.Window == "minute" || m.Window == "hour" || err == nil && length < 24*time.Hour
+	hasShortWindows := m.Window == "minute" || m.Window == "hour" || err == nil && length < 24*time.Hour
+	return CheckMinutes("keep", keep, !hasShortWindows)
+}
+
+// InSeconds returns a valid duration in seconds, which nobody mistakes for months.
+func InSeconds(text string) string {
+	d, _ := query.ParseDuration(text)
+	return fmt.Sprintf("%ds", d/time.Second)
 }

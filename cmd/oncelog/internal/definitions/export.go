@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -45,7 +47,11 @@ func (s *state) text() string {
 		tables = append(tables, tableText(consumerKeys(&c.ConsumerSettings), kindConsumer, c.Name))
 	}
 	for _, r := range s.rules {
-		text := tableText(ruleKeys(&r), kindRule, ruleName(r))
+		keys := ruleKeys(&r)
+		if age := flagtype.DurationText(r.MaxAge); cli.CheckRuleMinutes(age, "") != nil {
+			find(keys, func(k key) bool { return k.name == "max-age" }).field = new(cli.InSeconds(age))
+		}
+		text := tableText(keys, kindRule, ruleName(r))
 		if r.Validate() != nil { // Earlier versions accepted a * as part of a topic's name.
 			text = fmt.Sprintf("# The rule for the one topic %s is left out, because a * can now only end a prefix.\n", quote(r.Topic))
 		}
@@ -60,6 +66,9 @@ func (s *state) exported(m oncelog.Meter) *oncelog.Meter {
 	}
 	if m.Window != "" { // An omitted keep stays, so a check wouldn't notice if someone set one.
 		m.Keep = cmp.Or(m.Keep, oncelog.KeepForever)
+	}
+	if cli.CheckKeepMinutes(&m, m.Keep) != nil {
+		m.Keep = cli.InSeconds(m.Keep)
 	}
 	sharesGrants := func(other oncelog.MeterStatus) bool { return other.Name != m.Name && other.Grants == m.Grants }
 	if m.IsBalance() && slices.ContainsFunc(s.meters, sharesGrants) {

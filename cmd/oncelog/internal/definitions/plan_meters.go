@@ -70,7 +70,7 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
-	p.doubtKeep(m)
+	p.checkKeep(m)
 	for _, warning := range preview.ConditionWarnings(&m.want) {
 		p.warn(m.table, "where", "%s", warning)
 	}
@@ -161,7 +161,7 @@ func (p *Plan) planKeep(m listed[oncelog.Meter]) {
 	}
 	p.needAdmin(m.table, "keep")
 	p.needNoPause(m.table, "keep")
-	p.doubtKeep(m)
+	p.checkKeep(m)
 	step := Step{Action: Change, Loss: preview.IsTighter(keepOf(has.Meter), keepOf(m.want)), sets: newKeep(m.want.Keep), isLate: true}
 	step.Detail = fmt.Sprintf("keep %s to %s", cmp.Or(has.Keep, oncelog.KeepForever), m.want.Keep)
 	if step.Loss {
@@ -194,7 +194,7 @@ func keepOf(m oncelog.Meter) time.Duration {
 	return keep
 }
 
-// doubtKeep warns about a keep in minutes, unless the windows are shorter than a day.
-func (p *Plan) doubtKeep(m listed[oncelog.Meter]) {
-	p.doubtMinutes(m.table, "keep", !cli.HasShortWindows(&m.want))
+// checkKeep rejects minutes that were probably meant as months.
+func (p *Plan) checkKeep(m listed[oncelog.Meter]) {
+	p.Problems = append(p.Problems, m.blame(cli.CheckKeepMinutes(&m.want, m.want.Keep))...)
 }

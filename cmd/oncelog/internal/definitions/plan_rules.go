@@ -39,18 +39,11 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 
 	p.needAdmin(r.table, "")
 	p.needNoPause(r.table, "")
-	p.doubtMinutes(r.table, "max-age", step.Loss)
-	p.doubtMinutes(r.table, "keep-keys", false)
+	maxAge, _ := r.values["max-age"].(string)
+	keepKeys, _ := r.values["keep-keys"].(string)
+	p.Problems = append(p.Problems, r.blame(cli.CheckRuleMinutes(maxAge, keepKeys))...)
 	if step.Loss {
 		p.warnOfMeters(r)
-	}
-}
-
-// doubtMinutes adds the warning of [cli.DoubtMinutes] for a key.
-func (p *Plan) doubtMinutes(t table, key string, expectsLong bool) {
-	text, _ := t.values[key].(string)
-	if warning := cli.DoubtMinutes(text, expectsLong); warning != "" {
-		p.warn(t, key, "%s", warning)
 	}
 }
 

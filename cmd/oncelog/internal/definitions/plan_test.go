@@ -196,7 +196,7 @@ func TestAnExportDiffersFromALaterCondition(t *testing.T) {
 	require.True(t, compare(exported, s).Differs())
 }
 
-func TestAPlanDoubtsMinutesWhereMonthsAreLikely(t *testing.T) {
+func TestAPlanRejectsMinutesWhereMonthsAreLikely(t *testing.T) {
 	t.Parallel()
 	for text, isDoubtful := range map[string]bool{
 		"retention.a.max-age = '6m'":       true,
@@ -211,7 +211,7 @@ func TestAPlanDoubtsMinutesWhereMonthsAreLikely(t *testing.T) {
 		"meter.m = {topic = 'a', window = 'hour', keep = '90m'}":  false,
 	} {
 		p := compare(fileOf(t, text), stateOf(fileOf(t, "retention.old.max-age = '1y'")))
-		assert.Equal(t, isDoubtful, strings.Contains(p.Warnings.Error(), "m means minutes"), text)
+		assert.Equal(t, isDoubtful, strings.Contains(p.Problems.Error(), "m means minutes"), text)
 	}
 }
 

@@ -134,9 +134,7 @@ It never asks for a rule that is at most as strict as the current one.
 
 Each event leaves a key, so a topic only stops growing with --keep-keys. A later
 retry is then never stored if it has its original timestamp, but can count twice
-with a new one. So the command also asks before keys can expire sooner.
-
-In a duration, m means minutes: for a month, write 30d.`,
+with a new one. So the command also asks before keys can expire sooner.`,
 		Example: `  oncelog retention set --max-age 30d
   oncelog retention set 'usage.*' --max-age 1y
   oncelog retention set 'logs.*' --max-age 2d --keep-keys 7d
@@ -160,14 +158,13 @@ In a duration, m means minutes: for a month, write 30d.`,
 		if err := rule.Validate(); err != nil {
 			return cli.Usagef("%w", err)
 		}
-		for _, text := range []string{maxAge.Text, keepKeys.Text} {
-			if warning := cli.DoubtMinutes(text, false); warning != "" {
-				c.Say("warning: %s", warning)
-			}
-		}
 		rules, err := log.Retention(ctx)
 		if err != nil {
 			return err
+		}
+		// A deployment must be able to repeat a rule that exists.
+		if err := cli.CheckRuleMinutes(maxAge.Text, keepKeys.Text); err != nil && !hasRule(rules, rule) {
+			return cli.FlagFault(err)
 		}
 		if dryRun {
 			return previewRetention(ctx, c, q.Output, log, rule)
@@ -194,6 +191,14 @@ In a duration, m means minutes: for a month, write 30d.`,
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
 	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
 	return cmd
+}
+
+// hasRule reports whether a rule exists, even if it's paused.
+func hasRule(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) bool {
+	return slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool {
+		r.Resting = false
+		return r == rule
+	})
 }
 
 func newRetentionRemove(c *console.Console) *cobra.Command {

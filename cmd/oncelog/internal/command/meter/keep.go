@@ -36,9 +36,7 @@ be undone, and a longer duration doesn't bring any rows back.
 
 The command reports how many windows it would remove now. If there are any, or
 if counting fails, it asks first. Without a terminal, it then needs --yes. It
-never asks for a duration that is at least as long as the current one.
-
-In DURATION, m means minutes: for a month, write 30d.`,
+never asks for a duration that is at least as long as the current one.`,
 		Example: `  oncelog meter keep rpm 6h
   oncelog meter keep usage 2y --dry-run
   oncelog meter keep usage forever`,
@@ -64,8 +62,10 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	if err != nil {
 		return err
 	}
-	if warning := cli.DoubtMinutes(text, !cli.HasShortWindows(&m.Meter)); warning != "" {
-		c.Say("warning: %s", warning)
+	// A deployment must be able to repeat the current duration.
+	current, _ := query.ParseDuration(m.Keep) // "" gives 0
+	if err := cli.CheckKeepMinutes(&m.Meter, text); err != nil && keep != current {
+		return cli.Usagef("%w", err)
 	}
 	lost, err := countExpiring(ctx, log, &m, plan, keep)
 	switch {
@@ -77,7 +77,8 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 		c.Say("%s", c.Wrap(describeKeep(name, keep, lost, err)))
 	}
 	mayRemove := lost.windows > 0 || err != nil
-	if mayRemove && preview.IsTighter(keepInForce(&m), keep) {
+	// While a restore has paused the meter, it keeps all rows.
+	if mayRemove && (m.Paused || preview.IsTighter(current, keep)) {
 		if err := o.Confirm(ctx, c, "Removed rows can't be brought back."); err != nil {
 			return err
 		}
@@ -150,15 +151,6 @@ func describeKeep(name string, keep time.Duration, lost expiring, countErr error
 	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(keep), effect)
 }
 
-// keepInForce returns how long a meter keeps its rows now, or 0 for forever.
-func keepInForce(m *oncelog.MeterStatus) time.Duration {
-	if m.Paused {
-		return 0
-	}
-	keep, _ := query.ParseDuration(m.Keep) // "" gives 0
-	return keep
-}
-
 func (o *keepOptions) showDryRun(c *console.Console, name string, keep time.Duration, lost expiring) error {
 	switch {
 	case o.Output == cli.OutputJSON:
@@ -183,12 +175,4 @@ func warnOfAnotherKeep(c *console.Console, wanted *oncelog.Meter, existing *once
 	}
 	c.Say("warning: the meter exists, so it still has --keep %s; this changes it:", cmp.Or(existing.Keep, oncelog.KeepForever))
 	c.Say("  %s", shellwords.Join([]string{"oncelog", "meter", "keep", wanted.Name, wanted.Keep}))
-}
-
-// keepWarnings doubts minutes in the keep of a valid definition.
-func keepWarnings(m *oncelog.Meter) []string {
-	if cli.DoubtMinutes(m.Keep, !cli.HasShortWindows(m)) == "" {
-		return nil
-	}
-	return []string{fmt.Sprintf(`in --keep %s, m means minutes; for months, set a number of days with "oncelog meter keep"`, m.Keep)}
 }

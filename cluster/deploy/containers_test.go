@@ -190,3 +190,39 @@ func TestTheGuidesNodeForTestsInAContainer(t *testing.T) {
 	require.NoError(t, node.Wait())
 	require.Empty(t, p.run("docker", "ps", "--all", "--quiet", "--filter", "ancestor="+p.name))
 }
+
+func TestTheGuidesSingleContainerNeedsAToken(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/one-machine.md")
+	require.NoError(t, err)
+	section := regexp.MustCompile(`(?s)## In a container.*?\n## `).FindString(string(guide))
+	p := newProject(t)
+	p.run("./containers", "image")
+	address := strings.TrimPrefix(p.targets[0], "https://")
+	// The container gets the project's names, and no restart outlives the test.
+	own := strings.NewReplacer("127.0.0.1:8080", address, " oncelog", " "+p.name, "events:/data", "/data", "--restart unless-stopped", "")
+	t.Cleanup(func() {
+		require.NoError(t, p.command(context.Background(), "docker", "rm", "--force", "--volumes", p.name).Run())
+	})
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "bucket.env"), []byte("ONCELOG_NAME=n1"), 0o600))
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		p.run("sh", "-ec", `cd "$0"; `+own.Replace(block[1]), dir)
+		if strings.Contains(block[1], "docker run -d") {
+			require.Eventually(t, func() bool {
+				return p.command(t.Context(), "docker", "exec", p.name, "/oncelog", "health").Run() == nil
+			}, time.Minute, 50*time.Millisecond)
+		}
+	}
+
+	curl := func(args ...string) string {
+		return p.run(append([]string{"curl", "-sS", "--noproxy", "*", "-o", os.DevNull, "-w", "%{http_code}"}, args...)...)
+	}
+	require.NotEqual(t, "200", curl("http://"+address+"/events"), "anyone can read")
+	authority := filepath.Join(dir, "ca.crt")
+	base := strings.Replace(p.targets[0], "127.0.0.1", "localhost", 1)
+	require.Equal(t, "401", curl("--cacert", authority, base+"/events"))
+	token, err := os.ReadFile(filepath.Join(dir, "shop.token"))
+	require.NoError(t, err)
+	const event = `{"topic":"a","event_id":"1","timestamp":"2026-01-01T00:00:00Z","source":"shop","payload":{}}`
+	require.Equal(t, "200", curl("--cacert", authority, "--oauth2-bearer", strings.TrimSpace(string(token)), "--json", event, base+"/publish"))
+}

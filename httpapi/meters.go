@@ -136,7 +136,6 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	// The conditions are left out, because they may name a customer who is forgotten later.
 	s.auditChange(r, "meter created", m.Name, "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
 		m.Window, "grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep, "aliases", m.Aliases)
-	wire.SetWarnings(w.Header(), query.WindowWarnings(&m))
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
 

@@ -123,9 +123,3 @@ func TestLongReadsOfAMeter(t *testing.T) {
 		require.ErrorIs(t, err, oncelog.ErrUnavailable)
 	})
 }
-
-func TestAWindowOfMinutesThatLooksLikeMonthsGetsAWarning(t *testing.T) {
-	t.Parallel()
-	res := call(t, new(fakeLog), "PUT", "/meters/budget", `{"topics":["a"],"window":"1m","keep":"1y"}`, "Content-Type: application/json")
-	require.Contains(t, res.Header().Get("Oncelog-Warnings"), "m means minutes")
-}

@@ -57,12 +57,14 @@ func CheckLastDay(since, until time.Time, written string, zone *time.Location, n
 	return firstAsError(LastDayWarnings(since, until, written, zone, now))
 }
 
-// WindowWarnings returns a warning if a new meter's window, such as 1m, was probably meant as months.
-func WindowWarnings(m *oncelog.Meter) []oncelog.Warning {
+// CheckWindow returns an [*Error] if a meter's window, such as 1m, was probably meant as months.
+func CheckWindow(m *oncelog.Meter) error {
 	const shortestMonth = 28 * 24 * time.Hour
 	if keep, _ := ParseDuration(m.Keep); keep < shortestMonth || !isAmong(m.Window, "1m", "2m", "3m", "6m", "12m") {
 		return nil
 	}
-	const detail = "m means minutes, so totals and limits start over that often; a monthly meter needs the window month"
-	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "window", Value: m.Window, Detail: detail}}
+	length, _ := ParseDuration(m.Window)
+	const format = "m means minutes, so totals and limits would start over that often; " +
+		"for a monthly meter, write month, and for minutes, write %.0fs"
+	return &Error{Parameter: "window", Value: m.Window, Detail: fmt.Sprintf(format, length.Seconds())}
 }

@@ -93,6 +93,9 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 	}
 	// A service repeats its definition at each start, whatever has happened to the events.
 	if find(s.Store.Meters(), m.Name) == nil {
+		if mistake, ok := errors.AsType[*query.Error](query.CheckWindow(&m)); ok {
+			return raftfsm.Operation{}, meter.Invalid(mistake.Parameter, mistake.Value, mistake.Detail)
+		}
 		if err := s.checkNewFields(ctx, nil, &m); err != nil {
 			return raftfsm.Operation{}, err
 		}

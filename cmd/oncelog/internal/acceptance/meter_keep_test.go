@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 )
 
@@ -35,12 +36,6 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	require.Contains(t, said("meter create rpm -t call --window 1m --keep 1h"), "still has --keep 5h; this changes it: oncelog meter keep rpm 1h")
 	require.NotContains(t, said("meter create rpm -t call --window 1m --keep 300m"), "warning")
 	require.NotContains(t, said("meter create fine -t other --window minute --keep 1y"), "warning")
-	for _, months := range []string{
-		"apply --dry-run " + saveDefinitions(t, "[meter.budget]\ntopic = 'other'\nwindow = '3m'\nkeep = '1y'"),
-		"meter create budget -t other --window 1m --keep 1y",
-	} {
-		require.Contains(t, said(months), "m means minutes", months)
-	}
 	require.NotContains(t, said("meter keep rpm 90m --dry-run"), "m means minutes")
 	for _, wrong := range []string{"meter keep rpm", "meter keep rpm forever", "meter keep rpm 2"} {
 		require.Equal(t, cli.ExitUsage, do(t, "", args(wrong)...).status, wrong)
@@ -97,6 +92,36 @@ func TestMinutesThatLookLikeMonthsAreRejected(t *testing.T) {
 	require.Regexp(t, `(?s)keep = "180s".*keep = "720s".*keep = "6m".*max-age = "360s".*max-age = "5m"`, exported)
 	run(cli.ExitGood, "apply --check --strict "+saveDefinitions(t, exported))
 	runsAtNewNode(t)(cli.ExitGood, "apply --allow-loss "+saveDefinitions(t, exported))
+}
+
+func TestAWindowOfMinutesThatLooksLikeMonthsIsRejected(t *testing.T) {
+	t.Parallel()
+	address, log := startNode(t)
+	args := func(line string) []string { return strings.Fields(line + " --targets=" + address) }
+	budget := oncelog.Meter{Name: "budget", Topics: []string{"call"}, Window: "3m", Keep: "1y"}
+	const create, remedy = "meter create budget -t call --keep 1y --window ", "write month, and for minutes, write 180s"
+	apply := "apply " + saveDefinitions(t, "meter.budget = {topic = 'call', window = '3m', keep = '1y'}")
+
+	_, err := log.CreateMeter(t.Context(), budget)
+	require.ErrorIs(t, err, oncelog.ErrInvalid)
+	require.ErrorContains(t, err, remedy)
+	for line, status := range map[string]int{create + "3m": cli.ExitUsage, apply: cli.ExitFailed, apply + " --dry-run": cli.ExitFailed} {
+		r := do(t, "", args(line)...)
+		require.Equal(t, status, r.status, line)
+		require.Contains(t, r.err, remedy, line)
+	}
+	require.Contains(t, good(t, "", args("meter")...), "no meters")
+
+	good(t, "", args("meter create rpm -t call --window 1m --keep 1d")...)
+	good(t, "", args(create+"180s")...)
+	// The meter exists now, so its definition can be repeated in any spelling.
+	good(t, "", args(create+"3m")...)
+	good(t, "", args(apply)...)
+	_, err = log.CreateMeter(t.Context(), budget)
+	require.NoError(t, err)
+	exported := saveDefinitions(t, good(t, "", args("definitions")...))
+	good(t, "", args("apply --check --strict "+exported)...)
+	runsAtNewNode(t)(cli.ExitGood, "apply "+exported)
 }
 
 func TestMeterCommandsPassOnTheDoubtsOfANode(t *testing.T) {

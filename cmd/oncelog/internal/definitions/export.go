@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Export returns a cluster's definitions as a file. It has no positions, so it fits any cluster.
@@ -66,6 +67,9 @@ func (s *state) exported(m oncelog.Meter) *oncelog.Meter {
 	}
 	if m.Window != "" { // An omitted keep stays, so a check wouldn't notice if someone set one.
 		m.Keep = cmp.Or(m.Keep, oncelog.KeepForever)
+	}
+	if query.CheckWindow(&m) != nil {
+		m.Window = cli.InSeconds(m.Window)
 	}
 	if cli.CheckKeepMinutes(&m, m.Keep) != nil {
 		m.Keep = cli.InSeconds(m.Keep)

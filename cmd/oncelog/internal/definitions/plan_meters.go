@@ -70,6 +70,7 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
+	p.Problems = append(p.Problems, m.blame(query.CheckWindow(&m.want))...)
 	p.checkKeep(m)
 	for _, warning := range preview.ConditionWarnings(&m.want) {
 		p.warn(m.table, "where", "%s", warning)
@@ -123,7 +124,7 @@ func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Me
 			return nil, err
 		}
 		warnings := preview.Meter(ctx, log, &want, p.state.stats.Unique)
-		return slices.Concat(query.WindowWarnings(&want), warnings, preview.Refunds(ctx, log, &want)), nil
+		return slices.Concat(warnings, preview.Refunds(ctx, log, &want)), nil
 	}
 	want = revised(has.Meter, want)
 	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {

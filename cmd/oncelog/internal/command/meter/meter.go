@@ -291,7 +291,6 @@ removed balance back, or replaces one without a pause. Use the position that
 			return err
 		}
 		sayEachWarning(c, slices.Concat(preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
-		sayWarnings(c, query.WindowWarnings(&m))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
@@ -348,7 +347,7 @@ func checkDefinition(m *oncelog.Meter) error {
 
 // checkIfNew returns a usage error for a likely mistake, unless the meter exists, so that a deployment can repeat it.
 func checkIfNew(ctx context.Context, log *client.Client, m *oncelog.Meter) error {
-	mistake := cmp.Or(checkSum(m.Sum), cli.CheckKeepMinutes(m, m.Keep))
+	mistake := cmp.Or(checkSum(m.Sum), query.CheckWindow(m), cli.CheckKeepMinutes(m, m.Keep))
 	if mistake == nil {
 		return nil
 	}

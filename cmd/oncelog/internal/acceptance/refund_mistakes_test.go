@@ -113,8 +113,12 @@ func (s shop) refundAfterAManualRefund() {
 	s.store("refund", "ticket-7", "2026-12-03", `{"customer":"acme","usd":-5}`)
 	s.store("refund", "ticket-8", "2026-12-03", `{"customer":"acme","usd":-1}`)
 	s.run("refund -t usage --event-id m1", cli.ExitUsage, `("ticket-7")`, `("ticket-8")`, "may already refund")
-	printed := s.run("refund -t usage --since 2026-12-03 --until 2026-12-04 --yes", cli.ExitGood, "refunded 2 charges")
+	const day = "refund -t usage --since 2026-12-03 --until 2026-12-04 --yes"
+	printed := s.run(day, cli.ExitUsage, "nothing was refunded", "event_id!=ID")
 	require.Equal(s, 2, strings.Count(printed, "warning"), printed)
+	s.run("refund -t usage --event-id m1 --yes", cli.ExitGood, "refunded 1 charge")
+	s.run("refund -t usage --event-id m4 --yes", cli.ExitGood, "refunded 1 charge")
+	s.run(day, cli.ExitGood, "refunded 0 charges")
 }
 
 func (s shop) refundAnErasedCharge() {
@@ -166,4 +170,19 @@ func (s shop) refundNextToOtherBalances() {
 	s.run("refund -t usage --event-id all --yes", cli.ExitFailed, "the balance minutes would keep the charge", "refunded 0 charges")
 	s.run("refund -t usage --event-id all --yes --to refund", cli.ExitGood, "refunded 1 charge")
 	s.run("refund -t usage --event-id all --yes", cli.ExitGood, "1 already refunded")
+}
+
+func TestABulkRefundStopsAtAManualRefund(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	s := shop{t, "--targets=" + address}
+	s.run("meter create spent -t usage,refund --sum usd --by customer", cli.ExitGood)
+	s.store("usage", "a", "2026-12-01", `{"customer":"acme","usd":5}`)
+	s.store("usage", "b", "2026-12-01", `{"customer":"bolt","usd":7}`)
+	s.store("refund", "ticket-7", "2026-12-01", `{"customer":"acme","usd":-5}`)
+	const refund = "refund -t usage --since 2026-12-01 --yes"
+	s.run(refund, cli.ExitUsage, `("ticket-7") may already refund event 1 ("a")`, "nothing was refunded")
+	s.run("meter show spent -o csv", cli.ExitGood, "acme,2,0", "bolt,1,7")
+	s.run(refund+" --where event_id!=a", cli.ExitGood, "refunded 1 charge")
+	s.run("meter show spent -o csv", cli.ExitGood, "acme,2,0", "bolt,2,0")
 }

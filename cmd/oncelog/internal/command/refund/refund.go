@@ -42,7 +42,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 Select them as in "oncelog events", with --topic and at least one more flag. The
 command shows the total for each meter that has the topic --to, and asks.
 Without a terminal, it needs --yes. Even with --yes, it stops if the selection
-looks like a mistake, or has a negative event that isn't a known refund.
+looks like a mistake, has a negative event that isn't a known refund, or has a
+charge that someone may have refunded by hand.
 
 Each charge is refunded once, so you can repeat the command to continue. It
 lists the charges that it can't refund, and then exits with 1.`,
@@ -97,7 +98,7 @@ func (o *command) run(ctx context.Context, log *client.Client) error {
 	if err := o.checkTopics(ctx, events); err != nil {
 		return err
 	}
-	if err := o.warnOfManualRefunds(ctx, events); err != nil {
+	if err := o.checkManualRefunds(ctx, events); err != nil {
 		return err
 	}
 	plan := summarize(events, refundable)

@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// This file has the warnings that come before the question. None of them changes the exit status.
+// This file looks for what the nodes can't see: charges that are gone, and refunds with unknown keys.
 
 // warn doesn't use the selection's Warner, which only prints one warning for each flag.
 func (o *command) warn(format string, args ...any) {
@@ -37,8 +37,9 @@ func (o *command) warnOfRemoved(ctx context.Context) error {
 	return nil
 }
 
-// warnOfManualRefunds warns of events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
-func (o *command) warnOfManualRefunds(ctx context.Context, events []*event) error {
+// checkManualRefunds lists the events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
+// If there are any, it returns an error, unless the charge is named with --event-id.
+func (o *command) checkManualRefunds(ctx context.Context, events []*event) error {
 	meters, err := o.log.Meters(ctx, oncelog.Linearizable)
 	if err != nil {
 		return err
@@ -63,15 +64,19 @@ func (o *command) warnOfManualRefunds(ctx context.Context, events []*event) erro
 		for _, s := range suspects {
 			found++
 			if found <= cli.Screenful {
-				o.warn("event %d (%q) may already refund event %d (%q), whose timestamp and group it has; if so, "+
-					"leave out that charge with --where 'event_id!=ID'", s.refund.ID, s.refund.EventID, s.charge.id, s.charge.EventID)
+				o.warn("event %d (%q) may already refund event %d (%q), whose timestamp and group it has",
+					s.refund.ID, s.refund.EventID, s.charge.id, s.charge.EventID)
 			}
 		}
 	}
 	if found > cli.Screenful {
 		o.warn("the topic %q has %s more such events", o.to, console.Number(found-cli.Screenful))
 	}
-	return nil
+	if found == 0 || o.Query.EventID != "" {
+		return nil
+	}
+	return cli.Usagef("nothing was refunded, because a charge may be paid back twice; " +
+		"leave it out with --where 'event_id!=ID', or refund it first with --event-id")
 }
 
 // otherRefunds returns the events in the refunds' topic that have the timestamp of a charge, by that timestamp. It leaves out

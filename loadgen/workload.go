@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -232,6 +233,9 @@ func appendWords(b []byte, end int, chance *rand.PCG) []byte {
 	}
 	return b
 }
+
+// IsGenerated reports whether an event has one of the sources that workloads use.
+func IsGenerated(e *oncelog.Event) bool { return slices.Contains(sources[:], e.Source) }
 
 // sources are the sources of the events.
 var sources = [...]string{"load-0", "load-1", "load-2", "load-3", "load-4", "load-5", "load-6", "load-7"}

@@ -42,7 +42,7 @@ services:
     environment: {ONCELOG_CLUSTER_SECRET: *secret}
     command: >-
       load --targets https://n1:8080,https://n2:8080,https://n3:8080
-      --events 20000 --duplicates 0.3 --seed 1 --verify
+      --events 20000 --duplicates 0.3 --seed 1 --verify --yes
     depends_on:
       n1: {condition: service_healthy}
       n2: {condition: service_healthy}

@@ -2,11 +2,15 @@ package acceptance
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 )
@@ -42,4 +46,43 @@ func TestSampleCountsAConflictAndContinues(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(good(t, "", "sample", target, "--days=2", "-o", "json")), &counts))
 	require.Positive(t, counts.Conflicts)
 	require.Greater(t, counts.Stored, 1000)
+}
+
+func TestMadeUpEventsNeedYesNextToRealOnes(t *testing.T) {
+	t.Parallel()
+	run := runsAtNewNode(t)
+	const sample, load = "sample --days 1", "load --events 100"
+	run(cli.ExitGood, "apply "+saveDefinitions(t, "meter.calls.topic = 'us*'\nconsumer.mailer.topic = 'order'"))
+	for range 2 { // The topics are empty at first, and then only have made-up events.
+		run(cli.ExitGood, sample)
+		run(cli.ExitGood, load)
+	}
+
+	run(cli.ExitGood, `publish -t usage --source gateway {"customer":"real","cost":1}`)
+	run(cli.ExitGood, "publish -t order {}")
+	before := run(cli.ExitGood, "topics").out
+	require.Regexp(t, `"usage" has real events.* the meter calls\. .*add --yes`, run(cli.ExitUsage, "sample --days 2").err)
+	require.Regexp(t, `"order" has real events.* the consumer mailer\. .*add --yes`, run(cli.ExitUsage, load+" --seed 2").err)
+	require.Equal(t, before, run(cli.ExitGood, "topics").out)
+	run(cli.ExitGood, sample+" --yes")
+	run(cli.ExitGood, load+" --yes")
+	run(cli.ExitGood, load+" --topics order")
+}
+
+func TestMadeUpEventsNeedNoYesUnlessSomeoneReadsTheTopic(t *testing.T) {
+	dir := t.TempDir()
+	secret, token := filepath.Join(dir, "secret"), filepath.Join(dir, "token")
+	good(t, "", "secret", "new", secret)
+	t.Setenv(cli.SecretFileVariable, secret)
+	node := startCommand(t, append(serveArgs(filepath.Join(dir, "n1")), "--cluster-secret-file", secret)...)
+	t.Setenv(cli.TargetsVariable, node.err.Find(t, `n1 serves (https://[0-9.:]+);`))
+	for _, line := range []string{
+		"sample --days 1", "publish -t usage {}", "sample --days 1", // The sample's own meter doesn't count.
+		"publish -t order {}", "load --events 100",
+		"meter create all -t *", "publish -t usage {}", "publish -t order {}",
+		"token create shop --can publish --out " + token, // This token can't see the meter.
+		"sample --days 1 --token-file " + token, "load --events 100 --token-file " + token,
+	} {
+		good(t, "", strings.Fields(line)...)
+	}
 }

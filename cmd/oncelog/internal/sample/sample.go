@@ -54,6 +54,13 @@ func Batches(since, until time.Time, size int) iter.Seq[[]oncelog.Event] {
 	}
 }
 
+// Includes reports whether an event in [Usage] or [Logs] belongs to a sample. Its source wouldn't show that, because real
+// events can have the same one.
+func Includes(e *oncelog.Event) bool {
+	sameHour := eventsOf(e.Timestamp.UTC().Truncate(time.Hour))
+	return slices.ContainsFunc(sameHour, func(own oncelog.Event) bool { return own.Key() == e.Key() })
+}
+
 // hour collects the events of one hour.
 type hour struct {
 	*rand.Rand

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -21,6 +22,7 @@ type loadOptions struct {
 	targets cli.Targets
 	checks  bool
 	output  string
+	asking  cli.Confirmation
 }
 
 // NewLoadCommand returns the command "oncelog load".
@@ -32,11 +34,19 @@ func NewLoadCommand(c *console.Console) *cobra.Command {
 		Long: `Publish random events, measure the speed, and verify the result with --verify.
 
 The same seed generates the same events. If you run the command again on the
-same log, all events are duplicates.`,
+same log, all events are duplicates.
+
+If a meter or a consumer reads real events in one of the default topics, the
+command asks first, unless you set --topics.`,
 		Example: `  oncelog load --targets http://127.0.0.1:8080,http://127.0.0.1:8081,http://127.0.0.1:8082 --verify
   oncelog load --rate 1000 --duration 1m --events 0 --seed 2`,
 		Args: cli.MaxArgs(0),
-		RunE: func(cmd *cobra.Command, _ []string) error { return runLoad(cmd.Context(), c, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("topics") { // Topics that someone has named are taken at their word.
+				o.asking.Yes = true
+			}
+			return runLoad(cmd.Context(), c, o)
+		},
 	}
 	flags, w := cmd.Flags(), &o.Workload
 	o.targets.Declare(flags)
@@ -54,6 +64,7 @@ same log, all events are duplicates.`,
 		"verify that every target has all events; if not, the exit status is 1")
 	flagtype.DurationVar(flags, &o.Settle, "settle", o.Settle,
 		"how long --verify waits for all targets to apply the same events")
+	flags.BoolVar(&o.asking.Yes, "yes", false, "don't ask for confirmation")
 	checksVar(flags, &o.checks)
 	cli.OutputVar(flags, &o.output)
 	return cmd
@@ -79,6 +90,9 @@ func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 	if err := o.targets.CheckRunning(ctx); err != nil {
 		return err
 	}
+	if err := o.confirm(ctx, c); err != nil {
+		return err
+	}
 	report, err := publishLoad(ctx, load, o, log.Nodes)
 	if err != nil {
 		return err
@@ -97,6 +111,16 @@ func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 		return errLoad(report)
 	}
 	return nil
+}
+
+// confirm asks before the load reaches real totals. It has its own client, so that the report doesn't count its retries.
+func (o *loadOptions) confirm(ctx context.Context, c *console.Console) error {
+	log, err := o.targets.Open(client.WithTimeout(o.Patience))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	return o.asking.ConfirmMadeUp(ctx, c, log, cli.MadeUp{Topics: o.Workload.Topics, Includes: loadgen.IsGenerated})
 }
 
 // publishLoad runs the load and verifies it if requested.

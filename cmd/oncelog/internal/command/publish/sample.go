@@ -20,6 +20,7 @@ const maxSampleDays = 3650
 // NewSampleCommand returns the command "oncelog sample".
 func NewSampleCommand(c *console.Console) *cobra.Command {
 	var o cli.ClientOptions
+	var asking cli.Confirmation
 	var days int
 	cmd := &cobra.Command{
 		Use:   "sample",
@@ -33,16 +34,22 @@ run the command again, it only adds the events since the last run.
 The meter "sample-wallet" keeps the customers' balances, from their plans and
 top-ups in the topic "sample-grant".
 
-The events stay in the log, so don't use a cluster that has real data.`,
+The events stay in the log. If a meter or a consumer reads real events in one of
+the first two topics, the command asks first.`,
 		Example: `  oncelog sample
   oncelog aggregate -t usage --sum tokens --by customer
   oncelog meter show sample-wallet --where customer=acme`,
 		Args: cli.MaxArgs(0),
 	}
 	cmd.Flags().IntVar(&days, "days", 30, "number of days, up to now")
+	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
 	return o.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		if days < 1 || days > maxSampleDays {
 			return cli.Usagef("--days %d: must be 1 to %d", days, maxSampleDays)
+		}
+		events := cli.MadeUp{Topics: []string{sample.Usage, sample.Logs}, Includes: sample.Includes, Meter: sample.Wallet().Name}
+		if err := asking.ConfirmMadeUp(ctx, c, log, events); err != nil {
+			return err
 		}
 		t, err := publishSample(ctx, c, log, days)
 		if err != nil {

@@ -122,6 +122,11 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 		e.reason = err.Error()
 	case err != nil:
 		return fmt.Errorf("event %d: %w", e.id, err)
+	// A node of the last release doesn't reject such a refund itself.
+	case receipt.Status == oncelog.Refundable && len(receipt.StillCharged) > 0 && o.namedTo == "":
+		e.state = failed
+		e.reason = fmt.Sprintf(`the balance %s would keep the charge; add the topic %q with "oncelog meter change", or name --to`,
+			receipt.StillCharged[0], o.to)
 	case len(receipt.Warnings) > 0:
 		e.state = failed
 		e.reason = strings.Join(cli.NamesOf(receipt.Warnings, oncelog.Warning.String), "; ")

@@ -73,3 +73,20 @@ func TestRefundsWaitForTheTokensRate(t *testing.T) {
 		require.Equal(t, 150, done)
 	})
 }
+
+func TestARefundThatAnOlderNodeWouldLoseIsNotSent(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"status":"refundable","topic":"refund","event_id":"key","still_charged":["wallet"]}`)
+	}))
+	defer node.Close()
+	log, err := client.New([]string{node.URL})
+	require.NoError(t, err)
+	defer log.Close()
+	for namedTo, want := range map[string]state{"": failed, "refund": refundable} {
+		e := &event{Key: oncelog.Key{Topic: "usage", EventID: "r1"}}
+		o := &command{to: "refund", namedTo: namedTo, log: log}
+		require.NoError(t, o.ask(t.Context(), e, true))
+		require.Equal(t, want, e.state, e.reason)
+	}
+}

@@ -96,7 +96,8 @@ func TestAMisspelledFieldGetsNoTotal(t *testing.T) {
 	} {
 		u.get(200, right)
 	}
-	u.publish(200, "usage", "odd", `{"customer":["acme"]}`)
+	u.publish(200, "usage", "odd", `{"customer":["acme"],"count(*)":1}`)
+	u.get(200, "/aggregate?sum=count(*)&where=customer=nobody")
 	assert.Contains(t, u.get(200, "/aggregate?where=customer=acme"), `"count":1,`, "one stray list blocks no total")
 }
 
@@ -129,7 +130,7 @@ func TestAMisspelledFieldGetsNoColumn(t *testing.T) {
 	u := newReader(t)
 	dir := t.TempDir()
 	export := "export --format parquet -t usage --dir " + dir
-	u.run(export+" --column tokns:decimal", cli.ExitFailed, `did you mean "tokens"?`)
+	u.run(export+" --column tokns:decimal", cli.ExitFailed, `did you mean "tokens"?`, "write tokns=/payload/tokns")
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*.parquet"))
 	require.NoError(t, err)
 	require.Empty(t, files)
@@ -200,6 +201,9 @@ func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
 	}
 	assert.Contains(t, u.get(200, "/aggregate?topic=usage&since=2025-11-06"), `"warnings":[]`)
 	u.get(200, november+u.pinned(5, 1))
+	u.run("publish -t other {}", cli.ExitGood)
+	u.run("erase 5 --yes", cli.ExitGood)
+	u.get(200, "/aggregate?topic=skewed&since=now")
 	u.run("refund -t usage --since 2025-11-01 --yes", cli.ExitGood, "retention may have removed", "refunded 2 charges")
 }
 

@@ -36,7 +36,9 @@ func (e *exporter) checkNewColumns(ctx context.Context) error {
 	for _, c := range e.Columns[len(e.state.File.Columns):] {
 		_, err := e.log.Aggregate(ctx, oncelog.Aggregation{Query: nothing, By: []string{c.Field}}, oncelog.Linearizable)
 		if errors.Is(err, oncelog.ErrInvalidQuery) {
-			return fmt.Errorf("--column %s: %s", c.String(), strings.TrimPrefix(err.Error(), fmt.Sprintf("by %q: ", c.Field)))
+			detail := strings.TrimPrefix(err.Error(), fmt.Sprintf("by %q: ", c.Field))
+			// A column with a pointer needs a name.
+			return fmt.Errorf("--column %s: %s", c.String(), strings.Replace(detail, "write /", "write "+c.Name+"=/", 1))
 		}
 		if err != nil {
 			return err

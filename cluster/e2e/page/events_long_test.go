@@ -270,7 +270,9 @@ func watchLive(t *testing.T, home *browsertest.Page, n *cluster.Node) {
 	requireNoRescan(t, page.Requests()[asked:])
 	page.Click("Update the chart")
 	page.Await(totals, `b 0\.2; .*`)
-	require.Empty(t, page.Messages())
+	// The node has rejected the first sum of the odd amount, and the page has asked again.
+	require.Len(t, page.Messages(), 1)
+	require.Regexp(t, `status of 400 .*sum=amount`, page.Messages()[0])
 }
 
 // askSlowly opens the page under a prefix, through a proxy that never answers one of the questions.

@@ -17,7 +17,8 @@ import (
 // A node rejects these totals at first. The page must still show them, and say what they lack.
 func TestPageShowsWhatATotalLeavesOut(t *testing.T) {
 	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
-	publishPayloads(t, n, "order", `{"price":100}`, `{"price":10}`, `{"price":"0.50"}`)
+	publishPayloads(t, n, "order", `{"price":100}`)
+	publishPayloads(t, n, "order", `{"price":10}`, `{"price":"0.50"}`)
 	require.NoError(t, n.Client().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "order", MaxEvents: 2}))
 	testenv.Eventually(t, func() bool {
 		left, err := n.Client().Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)

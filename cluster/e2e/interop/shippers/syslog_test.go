@@ -45,6 +45,9 @@ func TestSyslogLinesAreStoredOnceWhateverFails(t *testing.T) {
 		t.Skip("needs rsyslog and syslog-ng, which .ci/install unpacks")
 	}
 	c := startProcesses(t)
+	// No line has an amount. A shipper would drop a rejected line, so the balance must skip it instead.
+	_, err := c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "wallet", Topics: []string{"syslog"}, Sum: "usd", Grants: "grant"})
+	require.NoError(t, err)
 	file, err := os.Create(filepath.Join(t.TempDir(), "app.log"))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = file.Close() })

@@ -141,6 +141,19 @@ func TestReplaysSurviveTwoLosses(t *testing.T) {
 	requireAllIsBack()
 }
 
+func TestAReplayBringsBackUsageThatWasSkipped(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "s3")
+	m.run(createWallet)
+	m.backUp()
+	apiUser{t, m.url}.publish(200, "usage", "shipped", `{"customer":"acme","usd":"2,50"}`, "Prefer: handling=lenient")
+	m.export()
+	stored := m.events()
+	m.restore()
+	require.Contains(t, m.run(m.guide("replay")), "Published 1 event")
+	require.Equal(t, stored, m.events())
+}
+
 // publish stores an event for each event_id.
 func (m *guideMachine) publish(ids ...int) {
 	for _, id := range ids {

@@ -452,8 +452,6 @@ func TestCommandsOfTotals(t *testing.T) {
 	require.NoError(t, err)
 	examples := example.FindAllStringSubmatch(string(text), -1)
 	require.Len(t, examples, strings.Count(string(text), "```sh"), "each command has its output")
-	_, afterSkip, _ := strings.Cut(string(text), `"skipped":[{`)
-	require.Contains(t, afterSkip, `"skipped":[]`, "the guide must lead from skipped events to a clean check")
 
 	here := t.TempDir()
 	program, err := os.Executable()

@@ -47,6 +47,7 @@ func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
 	require.Zero(t, run(`{"required": ["total"]}`, "schema set typed -").status)
 	require.Zero(t, run("", "meter create calls --topic call").status)
 	require.Zero(t, run("", `publish --topic typed {"total":1}`).status)
+	require.Zero(t, run("", "meter create wallet --topic typed --sum total --grants grant").status)
 	require.Zero(t, run("", `publish --topic call {}`).status)
 	require.Zero(t, run("", `publish --topic order --event-id conflict {"n":1}`).status)
 	require.Contains(t, run("", `publish --topic call --event-id refused --limit calls=0 {}`).out, "refused")
@@ -62,6 +63,7 @@ func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
 		{"large", "'order'", "now()", fmt.Sprintf(zeros, "aaa", oncelog.MaxPayloadBytes/2-4), "too_large: payload has 1,572,861 bytes, but at most 1,048,576 are allowed, not counting white space; shorten it"},
 		{"huge", "'order'", "now()", `jsonb_build_object('a', repeat('x', 20000000))`, "too_large: payload has 20,000,009 bytes"},
 		{"schema", "'typed'", "now()", "'{}'", "invalid: payload"},
+		{"free", "'typed'", "now()", `'{"total": "2,50"}'`, "invalid: payload can't be counted by the meter wallet"},
 		{"topics", "'fourth'", "now()", "'{}'", "invalid: topic would be topic 4; 3 are allowed (--max-topics): put what differs into event_id or payload"},
 		{"conflict", "'order'", "now()", `'{"n": 2}'`, "conflict: the event at position 3 has this topic and event_id, but another payload; delete the row, or give it another event_id"},
 		{"refused", "'call'", "now()", "'{}'", "refused: a limit has refused an earlier event with this topic and event_id, which is final; delete the row"},
@@ -79,11 +81,11 @@ func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
 		require.True(t, strings.HasSuffix(reason, ", and then set error to NULL"), reason)
 	}
 	const order = `SELECT string_agg(event_id, ' ' ORDER BY position) FROM oncelog_outbox_sent`
-	require.Equal(t, "0 1 2 3 4 5 6 7 8 9 10 fits", db.Query(order))
-	require.Contains(t, do(t, "", "relay", "status", db.from()).out, "To see 1 more row")
+	require.Equal(t, "0 1 2 3 4 5 6 7 8 9 10 11 fits", db.Query(order))
+	require.Contains(t, do(t, "", "relay", "status", db.from()).out, "To see 2 more rows")
 
 	db.Query(guideBlock(t, "sql", "UPDATE oncelog_outbox", "id = 3", "event_id = 'schema'"))
-	db.Await("0 1 2 3 4 5 6 7 8 9 10 fits schema", order)
+	db.Await("0 1 2 3 4 5 6 7 8 9 10 11 fits schema", order)
 }
 
 func TestARowThatIsTooOldWarnsOfCountingTwice(t *testing.T) {

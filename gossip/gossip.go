@@ -61,7 +61,7 @@ func Start(cfg Config) (*Gossip, error) {
 	cfg.BindAddr = cmp.Or(cfg.BindAddr, "127.0.0.1:7946")
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	limit := &logLimit{log: cfg.Logger}
-	t, err := listen(cfg.Network, cfg.BindAddr, log.New(limit, "", 0))
+	t, err := listen(cfg, log.New(limit, "", 0))
 	if err != nil {
 		return nil, err
 	}

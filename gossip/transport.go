@@ -21,13 +21,18 @@ const maxStreams = 256
 // transport extends memberlist's own transport. Shutdown also closes the connections that this node
 // has dialed, so it doesn't wait for a silent peer. If other nodes have opened too many
 // connections, the transport closes the oldest, so that silent connections don't keep nodes out.
+// It also drops damaged messages (see check.go).
 type transport struct {
 	ports
 	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	bound *net.TCPAddr
-	// accepted has the connections that other nodes open.
+	log   *log.Logger
+	// acceptsPlain reports whether memberlist decodes messages that aren't encrypted.
+	acceptsPlain bool
+	// accepted has the connections that other nodes open, and packets has the packets that passed the check.
 	accepted chan net.Conn
-	// Shutdown first ends closing, and then stopped. No connection arrives after that.
+	packets  chan *memberlist.Packet
+	// Shutdown first ends closing, and then stopped. Nothing arrives after that.
 	closing, stopped context.Context
 	close, stop      context.CancelFunc
 	passing          sync.WaitGroup
@@ -49,27 +54,31 @@ type ports interface {
 	Shutdown() error
 }
 
-// listen binds the same port for TCP and UDP. If network is nil, it uses the system's.
-func listen(network Network, addr string, logger *log.Logger) (*transport, error) {
-	bind, err := resolve(addr)
+// listen binds the same port for TCP and UDP. If cfg.Network is nil, it uses the system's.
+func listen(cfg Config, logger *log.Logger) (*transport, error) {
+	bind, err := resolve(cfg.BindAddr)
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{accepted: make(chan net.Conn)}
-	if network == nil {
+	t := &transport{
+		log: logger, acceptsPlain: len(cfg.Keys) == 0 || cfg.Plain,
+		accepted: make(chan net.Conn), packets: make(chan *memberlist.Packet),
+	}
+	if cfg.Network == nil {
 		t.dial = new(net.Dialer).DialContext
 		t.ports, err = bindSockets(bind, logger)
 	} else {
-		t.dial = network.DialContext
-		t.ports, err = bindOn(network, bind.String())
+		t.dial = cfg.Network.DialContext
+		t.ports, err = bindOn(cfg.Network, bind.String())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("gossip: cannot listen on %s: %w", addr, err)
+		return nil, fmt.Errorf("gossip: cannot listen on %s: %w", cfg.BindAddr, err)
 	}
 	t.bound = &net.TCPAddr{IP: bind.IP, Port: t.GetAutoBindPort()}
 	t.closing, t.close = context.WithCancel(context.Background())
 	t.stopped, t.stop = context.WithCancel(context.Background())
-	t.passing.Go(t.pass)
+	t.passing.Go(t.passPackets)
+	t.passing.Go(t.passStreams)
 	return t, nil
 }
 
@@ -93,15 +102,37 @@ func bindSockets(bind *net.TCPAddr, logger *log.Logger) (sockets ports, err erro
 	return nil, err
 }
 
+// PacketCh implements [memberlist.Transport].
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+
+// passPackets passes on the packets that pass the check.
+func (t *transport) passPackets() {
+	for {
+		select {
+		case packet := <-t.ports.PacketCh():
+			if err := checkPacket(packet.Buf); err != nil {
+				t.log.Printf("[WARN] %v %s", err, memberlist.LogAddress(packet.From))
+				continue
+			}
+			select {
+			case t.packets <- packet:
+			case <-t.closing.Done():
+			}
+		case <-t.stopped.Done():
+			return
+		}
+	}
+}
+
 // StreamCh implements [memberlist.Transport].
 func (t *transport) StreamCh() <-chan net.Conn { return t.accepted }
 
-// pass passes on the connections that other nodes open.
-func (t *transport) pass() {
+// passStreams passes on the connections that other nodes open.
+func (t *transport) passStreams() {
 	for {
 		select {
 		case conn := <-t.ports.StreamCh():
-			conn = t.limit(conn)
+			conn = t.check(t.limit(conn))
 			select {
 			case t.accepted <- conn:
 			case <-t.closing.Done():
@@ -111,6 +142,11 @@ func (t *transport) pass() {
 			return
 		}
 	}
+}
+
+// check returns a connection whose Read fails if the other node's message is damaged.
+func (t *transport) check(conn net.Conn) net.Conn {
+	return &checkedConn{Conn: conn, acceptsPlain: t.acceptsPlain}
 }
 
 // limit makes room for a connection and counts it until it is closed.
@@ -148,7 +184,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 		return nil, err
 	}
 	stop := context.AfterFunc(t.closing, func() { _ = conn.Close() })
-	return &trackedConn{conn, func() { stop() }}, nil
+	return t.check(&trackedConn{conn, func() { stop() }}), nil
 }
 
 // Shutdown implements [memberlist.Transport].

@@ -80,23 +80,27 @@ func TestANewNodeBecomesReadyUnderLoadNextToADistantOne(t *testing.T) {
 		network := stored.(*simnet.Network)
 		network.Delay(leader.c.Name, others[0].c.Name, 150*time.Millisecond)
 		network.Delay(others[0].c.Name, leader.c.Name, 150*time.Millisecond)
-		ctx, stop := context.WithCancel(t.Context())
-		var load sync.WaitGroup
-		defer load.Wait()
-		defer stop()
-		load.Go(func() {
-			for i := 0; sleep.For(ctx, time.Millisecond/2); i++ {
-				_, _ = leader.publish(ctx, []oncelog.Event{someEvent(fmt.Sprint(i))}) // The rate is checked below.
-			}
-		})
-		before := leader.group.CommitIndex()
-		time.Sleep(300 * time.Millisecond)
-		require.Greater(t, leader.group.CommitIndex(), before+128, "a round trip takes more entries than a node may lag")
+		keepPublishing(t, leader, time.Millisecond/2)
 
-		waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
+		waiting, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		require.NoError(t, start(t, testNode(t, "n4", leader.GossipAddr())).WaitReady(waiting))
 	})
+}
+
+// keepPublishing publishes one event after each pause, until the test ends.
+func keepPublishing(t *testing.T, leader *restartable, pause time.Duration) {
+	t.Helper()
+	var load sync.WaitGroup
+	t.Cleanup(load.Wait)
+	load.Go(func() {
+		for i := 0; sleep.For(t.Context(), pause); i++ {
+			_, _ = leader.publish(t.Context(), []oncelog.Event{someEvent(fmt.Sprint(i))}) // The rate is checked below.
+		}
+	})
+	before := leader.group.CommitIndex()
+	time.Sleep(300 * time.Millisecond)
+	require.Greater(t, leader.group.CommitIndex(), before+128, "a round trip takes more entries than a node may lag")
 }
 
 // Gossip only notices a node's return some time after Raft.

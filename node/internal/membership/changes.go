@@ -21,6 +21,9 @@ import (
 const (
 	// maxLag is how many log entries a node can be behind and still count as caught up.
 	maxLag = 128
+	// maxCheckAge is how long the commit index of a check can show that a node has caught up. The checks are about a
+	// second apart.
+	maxCheckAge = 2 * time.Second
 	// stableTime is how long a node must have been caught up before it gets a vote. It is short
 	// because it delays the replacement of a dead voter.
 	stableTime = 3 * time.Second
@@ -61,12 +64,13 @@ func (c *Cluster) Run(ctx context.Context) {
 // Until the log accepts events (see [Guard]), makeChange does nothing. Another cluster may continue
 // instead, and need the new nodes.
 func (c *Cluster) makeChange(ctx context.Context, answers map[uuid.UUID]Status) {
-	if _, err := c.Group.Leads(); err != nil || c.Guard.MayAccept(oncelog.ErrUnavailable) != nil {
+	term, err := c.Group.Leads()
+	if err != nil || c.Guard.MayAccept(oncelog.ErrUnavailable) != nil {
 		c.caughtUp = nil // stableTime must pass without a gap in the checks
 		return
 	}
 	servers, at := c.Configuration()
-	next := c.gather(ctx, servers, answers).decide()
+	next := c.gather(ctx, term, servers, answers).decide()
 	if next.kind == noChange {
 		return
 	}
@@ -88,16 +92,17 @@ func (c *Cluster) Configuration() (servers []raft.Server, at uint64) {
 
 // gather collects the input for decide. Gossip reports which nodes exist, and the nodes themselves
 // report whether they are new or have caught up.
-func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map[uuid.UUID]Status) view {
+func (c *Cluster) gather(ctx context.Context, term uint64, servers []raft.Server, answers map[uuid.UUID]Status) view {
 	v := newView(servers, c.Gossip.Members())
 	// Use the commit index from the start of the round. Under load, a later one would make all nodes seem
 	// behind.
-	commit := answers[c.Group.Self].Commit
+	current := check{at: time.Now(), term: term, commit: answers[c.Group.Self].Commit}
 	answers = c.askSlow(ctx, v, servers, answers)
 	c.caughtUp = caughtUpSince(c.caughtUp, time.Now(), servers, func(s raft.Server) bool {
 		status, answered := answers[serverID(s)]
-		return answered && status.caughtUp(commit)
+		return answered && status.keepsUp(c.lastCheck, current)
 	})
+	c.lastCheck = current
 	for id, since := range c.caughtUp {
 		v.stable[id] = time.Since(since) >= cmp.Or(c.StableTime, stableTime)
 	}
@@ -112,6 +117,22 @@ func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map
 		}
 	}
 	return v
+}
+
+// check is the leader's state when it checks which nodes have caught up.
+type check struct {
+	at           time.Time
+	term, commit uint64
+}
+
+// keepsUp reports whether a node is close enough to the leader to get a vote.
+func (s Status) keepsUp(previous, current check) bool {
+	if s.caughtUp(current.commit) {
+		return true
+	}
+	// Under load, more than maxLag entries are always on their way to a distant node, so measure its lag in time.
+	isRecent := previous.term == current.term && current.at.Sub(previous.at) <= maxCheckAge
+	return isRecent && s.Applied >= previous.commit
 }
 
 // askSlow gives nodes without a vote more time if they haven't answered yet, so that slow nodes can

@@ -28,6 +28,27 @@ func TestCaughtUpSinceStartsAgainAfterAGap(t *testing.T) {
 	require.Equal(t, map[string]time.Time{"a": at(1), "b": at(3)}, s)
 }
 
+func TestANodeKeepsUpIfItHasTheCommitOfARecentCheck(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(100, 0)
+	current := check{at: now, term: 5, commit: 3000}
+	ago := func(age time.Duration, term uint64) check { return check{at: now.Add(-age), term: term, commit: 1500} }
+	for name, c := range map[string]struct {
+		previous check
+		applied  uint64
+		keepsUp  bool
+	}{
+		"within maxLag at the first check": {check{}, 3000 - maxLag, true},
+		"beyond maxLag at the first check": {check{}, 2999 - maxLag, false},
+		"at the previous commit":           {ago(2*time.Second, 5), 1500, true},
+		"before the previous commit":       {ago(time.Second, 5), 1499, false},
+		"after a gap in the checks":        {ago(2*time.Second+1, 5), 1500, false},
+		"in a new term":                    {ago(time.Second, 4), 1500, false},
+	} {
+		require.Equal(t, c.keepsUp, Status{Applied: c.applied}.keepsUp(c.previous, current), name)
+	}
+}
+
 func TestInvariantsAreChecked(t *testing.T) {
 	t.Parallel()
 	if !invariant.Enabled {

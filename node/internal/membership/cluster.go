@@ -61,6 +61,8 @@ type Cluster struct {
 	// caughtUp maps members to the time since when they have been caught up. It is only filled
 	// while this node leads. Only Run uses it.
 	caughtUp map[string]time.Time
+	// lastCheck is the check that last filled caughtUp. Only Run uses it.
+	lastCheck check
 	// suspectedAt is when watchLog first suspected a loss, or zero. Only Ask uses it.
 	suspectedAt time.Time
 

@@ -41,8 +41,18 @@ class AsyncClient:
     ) -> None:
         ca_file = ca_file or os.environ.get("ONCELOG_CA_FILE")
         urls = _settings.targets(targets, secure=bool(ca_file))
-        self._nodes = Nodes(urls, _settings.Token(token), timeout, type(self)._runtime(_settings.tls(ca_file, urls)))
-        self._source = source or socket.gethostname()
+        self.__setstate__(_settings.Settings(
+            [str(url) for url in urls], _settings.Token(token), _settings.tls(ca_file, urls),
+            source or socket.gethostname(), timeout))
+
+    def __getstate__(self) -> _settings.Settings:
+        return self._state
+
+    def __setstate__(self, settings: _settings.Settings) -> None:
+        urls = [httpx.URL(url) for url in settings.urls]
+        self._state = settings
+        self._nodes = Nodes(urls, settings.token, settings.timeout, type(self)._runtime(settings.tls))
+        self._source = settings.source
 
     async def publish(
         self, topic: str, payload: Payload, *, event_id: str | None = None, timestamp: Time | None = None,

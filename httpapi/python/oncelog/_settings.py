@@ -6,7 +6,9 @@ import os
 import re
 import ssl
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import httpx
 
@@ -61,6 +63,16 @@ class Token:
             raise Invalid(f"can't read the file in ONCELOG_TOKEN_FILE: {error.strerror}") from None
 
 
+class Settings(NamedTuple):
+    """A client's settings, after the defaults were applied. They are all that a pickled client contains."""
+
+    urls: list[str]
+    token: Token
+    tls: Callable[[], ssl.SSLContext]
+    source: str
+    timeout: float
+
+
 def _checked(token: str) -> str:
     text = token.strip()
     if "oncelog_secret_" in text:
@@ -71,17 +83,20 @@ def _checked(token: str) -> str:
 
 
 def tls(ca_file: str | os.PathLike[str] | None, urls: list[httpx.URL]) -> Callable[[], ssl.SSLContext]:
-    """Return a function that creates a context. A context stops working once gevent has patched ssl."""
+    """Return a picklable function that creates a context. A context stops working once gevent has patched ssl."""
     if not ca_file:
-        # Loading the system's certificates takes longer than many requests.
-        needed = any(url.scheme == "https" for url in urls)
-        return lambda: ssl.create_default_context() if needed else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        return partial(_system_context, any(url.scheme == "https" for url in urls))
     try:
         certificates = Path(ca_file).read_text(encoding="ascii", errors="ignore")
         _cluster_context(certificates)
     except (OSError, ValueError) as error:
         raise Invalid(f'can\'t load {ca_file}: {error}; "oncelog secret ca" prints the certificate') from None
-    return lambda: _cluster_context(certificates)
+    return partial(_cluster_context, certificates)
+
+
+def _system_context(needed: bool) -> ssl.SSLContext:
+    # Loading the system's certificates takes longer than many requests.
+    return ssl.create_default_context() if needed else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 def _cluster_context(certificates: str) -> ssl.SSLContext:

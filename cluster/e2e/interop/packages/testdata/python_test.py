@@ -2,6 +2,7 @@
 import asyncio
 import enum
 import itertools
+import multiprocessing
 import os
 import pickle
 import re
@@ -23,6 +24,11 @@ import oncelog
 
 log = oncelog.Client(timeout=60)
 MARCH = datetime(2026, 3, 31, 23, 59, tzinfo=timezone.utc)
+
+
+def publish_with(client, topic):
+    receipt = client.publish(topic, {})
+    return (asyncio.run(receipt) if asyncio.iscoroutine(receipt) else receipt).id
 
 
 class Customer:
@@ -152,6 +158,18 @@ class Blocking(Customer, unittest.TestCase):
         error = pickle.loads(pickle.dumps(caught.exception))
         self.assertEqual((str(error), error.left), (str(caught.exception), {"tokens": 1}))
         self.assertEqual(error.resets, datetime(2026, 4, 1, tzinfo=timezone.utc))
+
+    def test_a_pickled_client_keeps_its_settings(self):
+        clients = [kind(source="parent", timeout=60) for kind in (oncelog.Client, oncelog.AsyncClient)]
+        ids = [publish_with(client, self.name) for client in clients]  # Each now has a connection.
+        others = {"ONCELOG_TARGETS": "no://target", "ONCELOG_TOKEN_FILE": "/missing", "ONCELOG_CA_FILE": "/missing"}
+        with mock.patch.dict(os.environ, others):
+            copies = pickle.loads(pickle.dumps(clients))
+            ids += [publish_with(client, self.name) for client in copies]
+        with multiprocessing.get_context("spawn").Pool(1) as pool:
+            ids += pool.starmap_async(publish_with, [(client, self.name) for client in copies]).get(120)
+        self.assertEqual([(event["id"], event["source"]) for event in log.events(topics=self.name)],
+                         [(position, "parent") for position in ids])
 
     def test_threads_and_forks_get_their_own_responses(self):
         def publish(worker):
@@ -411,4 +429,5 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
             await asyncio.wait([worker])
 
 
-unittest.main(warnings="ignore")
+if __name__ == "__main__":  # A process that multiprocessing spawns imports this file.
+    unittest.main(warnings="ignore")

@@ -71,7 +71,8 @@ func TestThePythonPackageInstallsAndRunsItsReadme(t *testing.T) {
 			run(t, dir, outside(n), installed, "-m", "pip", "install", "--no-index", "--no-build-isolation", source(t, freshClone(t)))
 			require.FileExists(t, strings.TrimSpace(run(t, dir, outside(n), installed, "-c", "import oncelog; print(oncelog.__path__[0])"))+"/py.typed")
 			run(t, dir, outside(n), installed, "-c", `import importlib.metadata as m, oncelog
-assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name for file in m.files("oncelog")]`)
+assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name for file in m.files("oncelog")]
+assert "sniffio" in m.requires("oncelog"), m.requires("oncelog")`)
 
 			page := document(t, "httpapi/python/README.md")
 			createMeters(t, n, page)

@@ -185,4 +185,15 @@ func TestABulkRefundStopsAtAManualRefund(t *testing.T) {
 	s.run("meter show spent -o csv", cli.ExitGood, "acme,2,0", "bolt,1,7")
 	s.run(refund+" --where event_id!=a", cli.ExitGood, "refunded 1 charge")
 	s.run("meter show spent -o csv", cli.ExitGood, "acme,2,0", "bolt,2,0")
+
+	// An import with dates gives all charges of a day the same timestamp.
+	for _, id := range []string{"c", "d", "e"} {
+		s.store("usage", id, "2026-12-02", `{"customer":"acme","usd":5}`)
+	}
+	s.store("refund", "ticket-8", "2026-12-02", `{"customer":"acme","usd":-5}`)
+	s.store("refund", "ticket-9", "2026-12-02", `{"customer":"acme","usd":-5}`)
+	const day = "refund -t usage --since 2026-12-02 --yes"
+	s.run(day, cli.ExitUsage, "one of 3 charges from event 5 to event 7")
+	s.run(day+" --where event_id!=c", cli.ExitUsage, "one of 2 charges")
+	s.run(day+" --where event_id!=c --where event_id!=d", cli.ExitGood, "refunded 1 charge")
 }

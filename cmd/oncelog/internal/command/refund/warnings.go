@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -64,8 +65,7 @@ func (o *command) checkManualRefunds(ctx context.Context, events []*event) error
 		for _, s := range suspects {
 			found++
 			if found <= cli.Screenful {
-				o.warn("event %d (%q) may already refund event %d (%q), whose timestamp and group it has",
-					s.refund.ID, s.refund.EventID, s.charge.id, s.charge.EventID)
+				o.warn("event %d (%q) may already refund %s, whose timestamp and group it has", s.refund.ID, s.refund.EventID, s.charges)
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func (o *command) checkManualRefunds(ctx context.Context, events []*event) error
 		return nil
 	}
 	return cli.Usagef("nothing was refunded, because a charge may be paid back twice; " +
-		"leave it out with --where 'event_id!=ID', or refund it first with --event-id")
+		"leave out each charge that was refunded by hand with --where 'event_id!=ID', or refund it with --event-id")
 }
 
 // otherRefunds returns the events in the refunds' topic that have the timestamp of a charge, by that timestamp. It leaves out
@@ -105,8 +105,24 @@ func (o *command) otherRefunds(ctx context.Context, events []*event, charges map
 
 // suspect is an event that may refund a charge.
 type suspect struct {
-	refund oncelog.Record
-	charge *event
+	refund  oncelog.Record
+	charges *peers
+}
+
+// peers has the charges with one timestamp and group.
+type peers struct {
+	selected []*event
+	// leftOut is how many of them the user has left out by name.
+	leftOut int
+}
+
+// String names the selected charges. Nothing shows which of them a manual refund is for.
+func (p *peers) String() string {
+	if len(p.selected) == 1 {
+		return fmt.Sprintf("event %d (%q)", p.selected[0].id, p.selected[0].EventID)
+	}
+	return fmt.Sprintf("one of %s charges from event %d to event %d",
+		console.Number(len(p.selected)), p.selected[0].id, p.selected[len(p.selected)-1].id)
 }
 
 // findManualRefunds returns those of some refunds that have the group of a charge. All must have the same timestamp.
@@ -120,19 +136,28 @@ func (o *command) findManualRefunds(
 	}
 	for _, r := range refunds {
 		own := groups.of(&r)
-		if i := slices.IndexFunc(own, func(g group) bool { return chargeIn[g] != nil }); i >= 0 {
+		if i := slices.IndexFunc(own, func(g group) bool { return chargeIn[g] != nil && chargeIn[g].selected != nil }); i >= 0 {
 			all = append(all, suspect{r, chargeIn[own[i]]})
 		}
 	}
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return o.withoutKnownRefunds(ctx, all, groups)
+	all, err = o.withoutKnownRefunds(ctx, all, groups)
+	// Each charge that was left out by name accounts for one manual refund, so the group's other charges can be refunded.
+	var unexplained []suspect
+	for _, s := range all {
+		s.charges.leftOut--
+		if s.charges.leftOut < 0 {
+			unexplained = append(unexplained, s)
+		}
+	}
+	return unexplained, err
 }
 
-// chargesByGroup returns one charge for each group that some charges with the same timestamp have. It reads them
+// chargesByGroup returns the peers in each group that some charges with the same timestamp have. It reads them
 // again, because their payloads aren't kept.
-func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups grouping) (map[group]*event, error) {
+func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups grouping) (map[group]*peers, error) {
 	selected := make(map[uint64]*event)
 	for _, e := range charges {
 		selected[e.id] = e
@@ -140,14 +165,29 @@ func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups g
 	q := o.Query
 	q.Since = time.Unix(0, charges[0].timestamp)
 	q.Until = q.Since.Add(time.Nanosecond)
-	chargeIn := make(map[group]*event)
+	var byName []string
+	q.Where = nil
+	for _, condition := range query.Canonical(o.Query.Where) {
+		if strings.HasPrefix(condition, "event_id!=") {
+			byName = append(byName, condition)
+		} else {
+			q.Where = append(q.Where, condition)
+		}
+	}
+	isWanted, _ := query.NewFilter(byName, nil) // The selection has checked the conditions.
+	chargeIn := make(map[group]*peers)
 	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
 			return nil, err
 		}
-		if e := selected[r.ID]; e != nil {
-			for _, g := range groups.of(&r) {
-				chargeIn[g] = e
+		for _, g := range groups.of(&r) {
+			if chargeIn[g] == nil {
+				chargeIn[g] = new(peers)
+			}
+			if e := selected[r.ID]; e != nil {
+				chargeIn[g].selected = append(chargeIn[g].selected, e)
+			} else if !isWanted.Match(preview.ViewOf(&r)) {
+				chargeIn[g].leftOut++
 			}
 		}
 	}

@@ -139,6 +139,31 @@ func TestTheTimesOfRows(t *testing.T) {
 	}
 }
 
+func TestEachEventGetsItsOwnCurrentTime(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	l := loader{t, url, "usage"}
+	r := l.pipe("id,timestamp\n"+numbered(1000, ",2020-11-02T10:00:00Z"), "--event-id-from id --timestamp now")
+	require.Equal(t, cli.ExitGood, r.status, r.err)
+	times := regexp.MustCompile(`"timestamp":"([^"]+)","source"`).FindAllStringSubmatch(l.events(), -1)
+	require.Len(t, times, 1000)
+	require.NotEqual(t, times[0][1], times[999][1])
+}
+
+func TestFilesOfTheLastReleaseStillLoad(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	const zoned = `{"id":1,"timestamp":"11/14/2026 3:05 PM PST"}`
+	require.Contains(t, loader{t, url, "zone"}.refuses(zoned, "--event-id-from id"), "can't be read as a time")
+	loader{t, url, "zone"}.loads(zoned, "--event-id-from id --timestamp now")
+	loader{t, url, "months"}.loads("customer,Jan 31 2026\nacme,5\n", "--rows")
+	prices := loader{t, url, "prices"}.loads("id,price,kwh\n1,\"12,50 €\",1.250\n2,3,2.125\n", "--event-id-from id --numbers kwh --as-is")
+	require.Contains(t, prices, `"kwh":2.125`)
+
+	const events = "topic,event_id,timestamp,source,payload\n" + `"t","1",2026-01-01,s,{"a":1,"b":2}` + "\n" + `"t","2",2026-01-01,s,"{}"` + "\n"
+	require.Contains(t, do(t, events, "publish", "--keep-going", "--targets", url).err, "stored 1, duplicates 0, conflicts 0, skipped 1")
+}
+
 func TestAnInvalidLastRowStoresNothing(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)

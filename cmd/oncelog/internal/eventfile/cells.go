@@ -55,7 +55,7 @@ func (t *table) begin(r row) {
 		isNamed := isNumbers || includes(t.Booleans, name) || includes(t.IDs, name) || includes(t.timeFields(), name)
 		t.columns = append(t.columns, column{name: name, isNumbers: isNumbers, isText: !isNamed, unfit: map[DecimalMark]bool{}})
 	}
-	if t.dates.areUnused() && t.Timestamp.IsZero() {
+	if t.dates.areUnused() && t.Timestamp.IsZero() && !t.IsNow {
 		t.findings.doubts.unusedTime = timeFlags(r)
 	}
 }
@@ -97,7 +97,10 @@ func (t *table) doubtNumber(c *column, cell string, pointMayGroup bool) {
 		return
 	}
 	c.isMisread = true
-	t.hasDecimalCommas = t.hasDecimalCommas || mark == DecimalComma
+	// Earlier versions took no hint from an amount with a currency, and --as-is must accept what they did.
+	if mark == DecimalComma && (!t.findings.asIs || !strings.ContainsFunc(cell, isCurrency)) {
+		t.hasDecimalCommas = true
+	}
 	t.likelyMark = cmp.Or(t.likelyMark, mark)
 	cell = strings.Clone(cell) // or it would keep its whole row in memory
 	t.findings.doubt("numbers in "+c.name, "%s %.40q %s; %s", c.name, cell, problem, numberRemedy{t, c, cell})

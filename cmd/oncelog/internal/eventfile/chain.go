@@ -97,7 +97,8 @@ func checkUnaidedHeader(columns []string) error {
 		if strings.ContainsAny(name, ";\t|") {
 			return fmt.Errorf("%.40q could be one column or several; rename the columns, or %s", name, confirm)
 		}
-		_, isDate := parseLocalDate(name)
+		date, isDate := parseLocalDate(name)
+		isDate = isDate && !date.isClear // A table with a column for each month has headings such as Jan 31 2026.
 		if _, err := oncelog.ParseTimestamp(name); err == nil || isDate || isPlainNumber(name) {
 			return fmt.Errorf("%.40q looks like a value, not like a column's name; add a header, or %s", name, confirm)
 		}

@@ -62,7 +62,7 @@ func newDates(o Options, found *findings) *dates {
 	d := &dates{options: o, findings: found, seen: evidence{}}
 	maps.Copy(d.seen, o.seenDates)
 	p := o.Payloads
-	d.mayImply = p != nil && !p.Lines && len(p.Time) == 0 && p.Timestamp.IsZero() && !o.AsIs
+	d.mayImply = p != nil && !p.Lines && len(p.Time) == 0 && p.Timestamp.IsZero() && !p.IsNow && !o.AsIs
 	return d
 }
 
@@ -80,11 +80,18 @@ func (d *dates) imply(payload []byte) {
 			continue
 		}
 		field := Field{name, []string{name}}
-		if text, _, err := field.of(payload); err == nil && isTime(text) {
-			d.implied = []Field{field}
-			d.findings.doubts.impliedTime = name
+		text, _, err := field.of(payload)
+		if err != nil || !isTime(text) {
+			continue
+		}
+		if !isValidTime(text) {
+			d.findings.doubt("--timestamp-from", "%s %.40q can't be read as a time, so the events would get the current time; "+
+				"write it with an offset such as -08:00, or add --timestamp now", name, text)
 			return
 		}
+		d.implied = []Field{field}
+		d.findings.doubts.impliedTime = name
+		return
 	}
 	if zone := d.options.Zone; d.options.DateOrder != "" || zone != nil && zone != time.UTC {
 		d.findings.doubt("--timestamp-from", "the events get the current time, so --zone and --date-order have no effect; "+

@@ -105,3 +105,10 @@ func isTime(cell string) bool {
 	_, monthFirst := timeIn(cell, MonthFirst)
 	return dayFirst || monthFirst
 }
+
+// isValidTime is like isTime, but rejects a time that is followed by something other than an offset, such as PST.
+func isValidTime(cell string) bool {
+	_, err := oncelog.ParseTimestamp(cell)
+	date, isLocal := parseLocalDate(cell)
+	return err == nil || isLocal && (date.fits(DayFirst) || date.fits(MonthFirst))
+}

@@ -33,6 +33,8 @@ type Payloads struct {
 	// otherwise the time of their publication.
 	Time      []Field
 	Timestamp time.Time
+	// IsNow gives each event the time of its publication, even if it has the field "timestamp".
+	IsNow bool
 	// Numbers and Booleans are the columns of a table whose cells don't become strings.
 	Numbers, Booleans []Field
 	// Decimal is the decimal mark of the Numbers. If it's zero, the mark is a point, and a number that

@@ -85,10 +85,8 @@ func (r *rowReader) Read(p []byte) (int, error) {
 }
 
 func (r *rowReader) nextLine() error {
-	// If a row's first quote is within a field, the row isn't quoted at all, and a separator has split a payload such
-	// as {"a":1,"b":2}.
-	before, _, _ := strings.Cut(r.line, `"`)
-	if r.lazyQuotes && len(r.endings) == 1 && !strings.HasSuffix(r.separator+before, r.separator) {
+	// A separator has split an unquoted payload such as {"a":1,"b":2}, so its last quote opens no field.
+	if r.lazyQuotes && len(r.endings) == 1 && r.hasBareQuote() {
 		return &quoteError{}
 	}
 	line, err := r.text.readLine()
@@ -106,4 +104,12 @@ func (r *rowReader) nextLine() error {
 	}
 	r.unread = r.line + "\n"
 	return nil
+}
+
+// hasBareQuote reports whether the current line has a quote within a field that doesn't begin with one.
+func (r *rowReader) hasBareQuote() bool {
+	strict := csv.NewReader(strings.NewReader(r.line))
+	strict.Comma = r.parser.Comma
+	_, err := strict.Read()
+	return errors.Is(err, csv.ErrBareQuote)
 }

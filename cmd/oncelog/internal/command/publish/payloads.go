@@ -39,6 +39,11 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return cli.Usagef("%w", err)
 	}
 	p := &eventfile.Payloads{Topic: event.Topic, Source: event.Source, Timestamp: event.Timestamp, Lines: o.lines}
+	// A pipe can stay open for days, so each event needs its own current time.
+	if o.timestamp == "now" {
+		p.Timestamp = time.Time{}
+		p.IsNow = true
+	}
 	p.Limits = event.Limits
 	p.Trim = o.trim
 	p.Rows = o.chainsRows

@@ -16,16 +16,15 @@ import (
 // What the checks of usage and of queries cost, next to the last release.
 func BenchmarkBillingNextToTheLastRelease(b *testing.B) {
 	now, earlier := nodetest.Program(b), earlierProgram(b)
-	for _, c := range []struct {
-		name    string
-		measure func(*testing.B, string) turnResult
-	}{
-		{"batches", func(b *testing.B, program string) turnResult { return measureBilling(b, program, false) }},
-		{"batches-with-a-hold", func(b *testing.B, program string) turnResult { return measureBilling(b, program, true) }},
-		{"totals", func(b *testing.B, program string) turnResult { return measureInvoices(b, program) }},
-		{"totals-with-columns", func(b *testing.B, program string) turnResult { return measureInvoices(b, program, sixColumns) }},
-	} {
-		b.Run(c.name, func(b *testing.B) { compareVersions(b, now, earlier, c.measure) })
+	for name, withHold := range map[string]bool{"batches": false, "batches-with-a-hold": true} {
+		b.Run(name, func(b *testing.B) {
+			compareVersions(b, now, earlier, func(b *testing.B, program string) turnResult { return measureBilling(b, program, withHold) })
+		})
+	}
+	for name, settings := range map[string][]string{"totals": nil, "totals-with-columns": {sixColumns}} {
+		b.Run(name, func(b *testing.B) {
+			compareSides(b, "now", prepareInvoices(b, now, settings), "earlier", prepareInvoices(b, earlier, settings))
+		})
 	}
 }
 
@@ -65,10 +64,9 @@ func measureBilling(b *testing.B, program string, withHold bool) turnResult {
 	return turnResult{"events/s": w.rate(), "cpu-µs/event": used * 1e6 / float64(w.count.Load())}
 }
 
-// measureInvoices sums a million events by model on one node, again and again.
-func measureInvoices(b *testing.B, program string, settings ...string) turnResult {
+// prepareInvoices fills a node with a million events, and returns a function that sums them by model for one turn.
+func prepareInvoices(b *testing.B, program string, settings []string) func() turnResult {
 	s := startSubject(b, program, 1, settings...)
-	defer s.discard(b)
 	w := s.pricedCalls(batchers, batchEvents, time.Millisecond)
 	w.most = million
 	require.NoError(b, w.run(b.Context()))
@@ -77,11 +75,13 @@ func measureInvoices(b *testing.B, program string, settings ...string) turnResul
 		Query:     oncelog.Query{Topics: []string{rig.UsageTopic}, Where: []string{"status!=500"}, Since: firstCall},
 		Functions: []oncelog.Function{oncelog.Sum.Of("usd"), oncelog.Sum.Of("input_tokens")}, By: []string{"model"},
 	}
-	before, begun, scans := cpuSeconds(b, s.Cluster), time.Now(), 0.0
-	for ; time.Since(begun) < turnLength(b); scans++ {
-		totals, err := s.log.Aggregate(b.Context(), invoice, oncelog.Linearizable)
-		require.NoError(b, err)
-		require.EqualValues(b, w.count.Load(), totals.Count)
+	return func() turnResult {
+		before, begun, scans := cpuSeconds(b, s.Cluster), time.Now(), 0.0
+		for ; time.Since(begun) < turnLength(b); scans++ {
+			totals, err := s.log.Aggregate(b.Context(), invoice, oncelog.Linearizable)
+			require.NoError(b, err)
+			require.EqualValues(b, w.count.Load(), totals.Count)
+		}
+		return turnResult{"totals/s": scans / time.Since(begun).Seconds(), "cpu-ms/total": (cpuSeconds(b, s.Cluster) - before) * 1e3 / scans}
 	}
-	return turnResult{"totals/s": scans / time.Since(begun).Seconds(), "cpu-ms/total": (cpuSeconds(b, s.Cluster) - before) * 1e3 / scans}
 }

@@ -25,7 +25,7 @@ func TestEveryFormOfResponseHasTheWarnings(t *testing.T) {
 		"/events?limit=1&": "text/event-stream",
 	} {
 		h := log.get(t, target+"zone=EST", "Accept: "+accept).Header()
-		require.Equal(t, warning, h.Get(wire.WarningsHeader), target)
+		require.JSONEq(t, warning, h.Get(wire.WarningsHeader), target)
 		require.NotContains(t, log.get(t, target+"where=c", "Accept: "+accept).Header(), wire.WarningsHeader, target)
 	}
 }

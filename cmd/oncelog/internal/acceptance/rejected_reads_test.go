@@ -164,7 +164,7 @@ func TestASumLeavesOutNoAmount(t *testing.T) {
 	u.publish(200, "order", "7", `{}`)
 	for _, format := range []string{"json", "csv"} {
 		problem := u.get(400, "/aggregate?sum=price&format="+format)
-		assert.Contains(t, problem, "2 selected events, first at position 5")
+		assert.Contains(t, problem, "2 of the selected events, first at position 5")
 		assert.NotContains(t, problem, "12,50")
 	}
 	u.run("aggregate --sum price", cli.ExitFailed, "--skip-invalid")

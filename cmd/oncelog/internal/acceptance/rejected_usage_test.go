@@ -53,7 +53,7 @@ func (u apiUser) send(status int, request, body string, headers ...string) strin
 	}
 	res, err := http.DefaultClient.Do(r)
 	require.NoError(u.t, err)
-	defer res.Body.Close()
+	defer func() { _ = res.Body.Close() }()
 	assert.Equal(u.t, status, res.StatusCode, "%s %s", request, body)
 	if res.Header.Get("Content-Type") == "text/event-stream" {
 		return "" // It wouldn't end.

@@ -36,7 +36,7 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 		doubt(string(f.Kind), f.Field, doubtAboutColumn(f.Field))
 	}
 	doubt("zone", a.Zone, doubtAboutZone(a.Zone))
-	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where))
+	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where, true))
 }
 
 // MeterDoubts is [Doubts] for the definition of a meter.
@@ -121,8 +121,8 @@ func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
 }
 
 // emptyIntervals returns the warnings about two conditions that no number can meet, such as ms<10 and
-// ms>500. Their author expects that one of them is enough.
-func emptyIntervals(where []string) (warnings []oncelog.Warning) {
+// ms>500. Their author expects that one of them is enough. withEqual includes bounds such as ms>=5 and ms<5.
+func emptyIntervals(where []string, withEqual bool) (warnings []oncelog.Warning) {
 	type bound struct {
 		eval.Condition
 		text   string
@@ -142,7 +142,7 @@ func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 				!isAmong(upper.Operator, eval.Less, eval.LessOrEqual) {
 				return false
 			}
-			if lower.Operator == eval.Greater || upper.Operator == eval.Less {
+			if withEqual && (lower.Operator == eval.Greater || upper.Operator == eval.Less) {
 				return !upper.number.Exceeds(lower.number)
 			}
 			return lower.number.Exceeds(upper.number)
@@ -172,8 +172,8 @@ func firstAsError(warnings []oncelog.Warning) error {
 	return &Error{Parameter: warnings[0].Parameter, Value: warnings[0].Value, Detail: warnings[0].Detail}
 }
 
-// CheckSelection returns an [*Error] if a read's conditions or times can't mean what their author thinks. Equal times are
-// valid, because a program that reads what is new since its last run can get them.
+// CheckSelection returns an [*Error] if a read's conditions or times can't mean what their author thinks. Equal bounds are
+// valid, because a program that computes its range can get them.
 func CheckSelection(where []string, since, until time.Time) error {
 	if !since.IsZero() && !until.IsZero() && until.Before(since) {
 		return &Error{
@@ -181,5 +181,13 @@ func CheckSelection(where []string, since, until time.Time) error {
 			Detail: fmt.Sprintf("it's earlier than since (%s), so no event can match; swap them, or check the year", timeText(since)),
 		}
 	}
-	return CheckStrictly(where)
+	if err := Check(where, nil); err != nil {
+		return err
+	}
+	for _, text := range where {
+		if doubt := eval.Doubt(text); doubt != "" {
+			return &Error{Parameter: "where", Value: text, Detail: doubt}
+		}
+	}
+	return firstAsError(emptyIntervals(where, false))
 }

@@ -65,6 +65,7 @@ func TestAConditionFromAnotherLanguageIsRejected(t *testing.T) {
 	for selection, count := range map[string]int{
 		whereParameter(`customer="a,b"`): 1, "where=customer=nobody": 0, "topic=a*": 1, "topic=usgae": 0, "topic=10%25": 0, "topics=usag*": 3,
 		"since=0": 4, "since=1970-01-01T01:00:00Z": 4, "since=2025-10-01&until=2025-10-01": 0, "zone=EST": 4,
+		"where=tokens>=5&where=tokens<5": 0,
 	} {
 		assert.Equal(t, count, strings.Count(u.get(200, "/events?"+selection), `"event_id"`), selection)
 		assert.Contains(t, u.get(200, "/aggregate?"+selection), fmt.Sprintf(`"count":%d,`, count), selection)

@@ -8,7 +8,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
-// This file decides which findings of a [Review] reject a request. Those that don't become its warnings.
+// This file decides which findings of a [Review] reject a request. The others become its warnings.
 
 // Finding is something that a [Review] has noticed.
 type Finding struct {

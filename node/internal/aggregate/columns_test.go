@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -39,6 +40,32 @@ func totalsOf(t *testing.T, r *Runner, a oncelog.Aggregation) (totals oncelog.To
 		return nil
 	}))
 	return totals, rows
+}
+
+func TestColumnsFindTheFirstValueThatIsNoNumber(t *testing.T) {
+	testenv.SkipShort(t)
+	t.Parallel()
+	odd := map[int]string{10: `null`, 20: `""`, 5000: `"12,50"`, 9000: `true`}
+	s, err := store.Open(t.TempDir(), store.Options{Columns: []string{"price"}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	write(t, s, 10_000, 500, func(i int) oncelog.Event {
+		payload := `{"price":` + cmp.Or(odd[i], "1") + `}`
+		return oncelog.Event{Topic: "order", EventID: fmt.Sprint(i), Source: "test", Timestamp: time.Unix(1, 0), Payload: []byte(payload)}
+	})
+	r := NewRunner(s)
+	check := func() {
+		a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of("price")}}
+		err := r.Run(t.Context(), a, func(oncelog.Totals, iter.Seq[oncelog.Row]) error { return nil })
+		require.ErrorIs(t, err, oncelog.ErrInvalidQuery)
+		require.ErrorContains(t, err, "2 of the selected events, first at position 5001;")
+		a.SkipInvalid = true
+		totals, _ := totalsOf(t, r, a)
+		require.Equal(t, []oncelog.Skipped{{Field: "price", Count: 4, FirstID: 11}}, totals.Skipped)
+	}
+	check()
+	buildColumns(t, r)
+	check()
 }
 
 func TestSpareMemoryChangesNoTotal(t *testing.T) {

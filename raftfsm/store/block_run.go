@@ -160,7 +160,7 @@ func (s *Store) replaceEarlierEmptied(ctx context.Context, gen *generation, h *v
 	if !s.UsesEras() {
 		return nil
 	}
-	from, err := gen.readNumber(emptiedKey())
+	from, err := readNumber(gen.db, emptiedKey())
 	if err != nil {
 		return err
 	}

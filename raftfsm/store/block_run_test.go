@@ -38,7 +38,7 @@ func openWithRuns(t *testing.T, fs vfs.FS) *Store {
 
 // reclaim does a round of the work of deleteRemoved.
 func reclaim(t anyT, s *Store) {
-	require.NoError(t, s.gen.mergeShrunk(t.Context()))
+	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
 	require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
 	require.NoError(t, s.clean(t.Context(), s.gen, s.currentHorizon()))
 }

@@ -61,6 +61,8 @@
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	ml                                          the bytes that were removed when the indexes were last cleaned: u64
 //	mn meter u32                                a meter's thresholds, see package notice
+//	mp                                          how many removed events are swept: u64, see sweep.go
+//	mp topic id u32                             the topic's last swept event: id u64
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain

@@ -34,7 +34,9 @@ type generation struct {
 	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.
 	joined atomic.Pointer[[]layout.IDRange]
-	// trimmed receives a signal when events were removed or erased.
+	// swept is how many removed events the sweeps have durably purged. A sweep is due while it's below sweepGoal.
+	swept, sweepGoal atomic.Uint64
+	// trimmed receives a signal when events were removed or erased, or a sweep is due.
 	trimmed chan struct{}
 	// erasChanged receives a signal when an era has ended or was dropped.
 	erasChanged chan struct{}
@@ -87,6 +89,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	gen.refs.Store(1)
 	gen.blocks, gen.owner = view.NewDB(gen.db, s.fs, dir, sum.horizon)
 	gen.owner.SetFloor(sum.floor)
+	gen.swept.Store(sum.swept)
 	return gen, sum, nil
 }
 

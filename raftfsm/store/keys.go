@@ -39,6 +39,7 @@ const (
 	metaRetried      = 'e'
 	metaScopes       = 'z'
 	metaShrunk       = 'r'
+	metaSwept        = 'p'
 	metaThresholds   = 'n'
 	metaTopic        = 't'
 	metaUnseenTimes  = 'u'
@@ -62,6 +63,12 @@ func cleanedKey() []byte { return []byte{kindMeta, metaCleaned} }
 
 // emptiedKey is the key of the id at which [Store.replaceEarlierEmptied] continues.
 func emptiedKey() []byte { return []byte{kindMeta, metaEmptied} }
+
+// sweptKey is the key of [view.Horizon.RemovedEvents] as of the last complete sweep.
+func sweptKey() []byte { return []byte{kindMeta, metaSwept} }
+
+// markKey is the key of a topic's last removed event as of the last complete sweep.
+func markKey(topic uint32) []byte { return binary.BigEndian.AppendUint32(sweptKey(), topic) }
 
 func appliedStateKey() []byte { return []byte{kindMeta, metaApplied} }
 

@@ -87,18 +87,25 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	if err := p.readQueue(queue.last, newest); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{
-		p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.cleanIndex, p.dequeue,
-	} {
-		if err := step(ctx); err != nil {
-			return err
-		}
+	err := runSteps(ctx, p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.cleanIndex, p.dequeue)
+	if err != nil {
+		return err
 	}
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	s.queue.done = p.through
 	s.queue.reached = 0
 	gen.prune() // there may be more requests
+	return nil
+}
+
+// runSteps runs steps in order, until one fails.
+func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -116,10 +123,20 @@ type purge struct {
 	expired uint64
 	// rows contains the ranges of the deleted rows of meters.
 	rows []pebble.KeyRange
+	// afterPart is called whenever blankBlocks has reached another id.
+	afterPart func(ctx context.Context, reached uint64) error
 }
 
 func (s *Store) newPurge(gen *generation, h *view.Horizon) *purge {
-	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h}
+	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h, afterPart: s.showProgress}
+}
+
+// showProgress sets what [Store.Purging] returns.
+func (s *Store) showProgress(_ context.Context, reached uint64) error {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	s.queue.reached = reached
+	return nil
 }
 
 // readQueue reads the requests up to the log index last, or fewer if they have many ids. It ignores
@@ -187,9 +204,9 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 		if err := p.merge(ctx, ranges...); err != nil {
 			return err
 		}
-		p.store.stateMu.Lock()
-		p.store.queue.reached = end - 1
-		p.store.stateMu.Unlock()
+		if err := p.afterPart(ctx, end-1); err != nil {
+			return err
+		}
 		// A large purge takes long, and the disk must not fill up in the meantime.
 		if err := p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon()); err != nil {
 			return err

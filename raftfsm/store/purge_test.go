@@ -43,22 +43,30 @@ func awaitPurged(t anyT, s *Store, index uint64) {
 // filesWith returns the files below dir that contain a text.
 func filesWith(t *testing.T, fs vfs.FS, dir, text string) (found []string) {
 	t.Helper()
+	visitFiles(t, fs, dir, func(path string, data []byte) {
+		if bytes.Contains(data, []byte(text)) {
+			found = append(found, path)
+		}
+	})
+	return found
+}
+
+// visitFiles calls visit with each file below dir.
+func visitFiles(t *testing.T, fs vfs.FS, dir string, visit func(path string, data []byte)) {
+	t.Helper()
 	names, err := fs.List(dir)
 	require.NoError(t, err)
 	for _, name := range names {
 		path := fs.PathJoin(dir, name)
 		if i, err := fs.Stat(path); err == nil && i.IsDir() {
-			found = append(found, filesWith(t, fs, path, text)...)
+			visitFiles(t, fs, path, visit)
 		} else if f, err := fs.Open(path); err == nil { // else it was deleted in the meantime
 			data, err := io.ReadAll(f)
 			require.NoError(t, err)
 			require.NoError(t, f.Close())
-			if bytes.Contains(data, []byte(text)) {
-				found = append(found, path)
-			}
+			visit(path, data)
 		}
 	}
-	return found
 }
 
 // fillRandom publishes batches of ten events whose topics take turns, and returns the events. They

@@ -51,10 +51,10 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		return err
 	}
 	// The node may have stopped after it shrank blocks, but before it freed their old versions.
-	if err := gen.mergeShrunk(ctx); err != nil {
+	if err := s.mergeShrunk(ctx, gen); err != nil {
 		return err
 	}
-	cleaned, err := gen.readNumber(cleanedKey())
+	cleaned, err := readNumber(gen.db, cleanedKey())
 	if err != nil {
 		return err
 	}
@@ -75,6 +75,10 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 				return err
 			}
 			cleaned = h.RemovedBytes
+		}
+		// This comes last, because whatever was deleted or shrunk needn't be overwritten.
+		if err := s.sweep(ctx, gen); err != nil {
+			return err
 		}
 		select {
 		case <-ctx.Done():
@@ -114,8 +118,8 @@ func (g *generation) writeNumber(key []byte, n uint64) error {
 }
 
 // readNumber returns what writeNumber has written, or 0.
-func (g *generation) readNumber(key []byte) (uint64, error) {
-	value, err := getIfAny(g.db, key)
+func readNumber(db pebble.Reader, key []byte) (uint64, error) {
+	value, err := getIfAny(db, key)
 	if err != nil || value == nil {
 		return 0, err
 	}
@@ -245,7 +249,7 @@ func (s *Store) shrinkStep(
 	if next, err = s.shrinkSome(ctx, gen, h, from, end); err != nil {
 		return 0, err
 	}
-	if err := gen.mergeShrunk(ctx); err != nil {
+	if err := s.mergeShrunk(ctx, gen); err != nil {
 		return 0, err
 	}
 	// Long searches may delay the steps, and the disk must not fill up in the meantime.
@@ -347,8 +351,8 @@ func (s *Store) shrinkSome(
 
 // mergeShrunk merges the blocks that were last shrunk with their old versions on disk, which frees
 // the old versions. If the node was stopped in between, that happens after its next start.
-func (g *generation) mergeShrunk(ctx context.Context) error {
-	value, closer, err := g.db.Get(shrunkKey())
+func (s *Store) mergeShrunk(ctx context.Context, gen *generation) error {
+	value, closer, err := gen.db.Get(shrunkKey())
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
 	}
@@ -365,18 +369,18 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 	from, end := binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
 	// A compaction can't be canceled, so each takes only one span. An earlier version may have left a range
 	// that covers the whole log.
+	var ranges []pebble.KeyRange
 	for from < end {
-		if err := context.Cause(ctx); err != nil {
-			return err
-		}
 		next := min(end, (from/tableIDs+1)*tableIDs)
 		// A compaction includes its end, so layout.BlockKey(next) could add a table of the next span.
-		if err := g.compact(ctx, layout.BlockKey(from), append(layout.BlockKey(next-1), 0)); err != nil {
-			return err
-		}
+		ranges = append(ranges, pebble.KeyRange{Start: layout.BlockKey(from), End: append(layout.BlockKey(next-1), 0)})
 		from = next
 	}
-	return g.db.Delete(shrunkKey(), pebble.NoSync)
+	// No old version may remain, because no sweep would find it: a shrunk block has left the removed topics' index.
+	if err := s.newPurge(gen, s.currentHorizon()).merge(ctx, ranges...); err != nil {
+		return err
+	}
+	return gen.db.Delete(shrunkKey(), pebble.NoSync)
 }
 
 // shrink writes a block without its removed events, or adds it to a run, and updates its index entries.

@@ -427,7 +427,7 @@ func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
 	require.NoError(t, err)
 	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
-	require.ErrorIs(t, (&generation{db: &livedb.DB{DB: db}}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
+	require.ErrorIs(t, new(Store).mergeShrunk(t.Context(), &generation{db: &livedb.DB{DB: db}}), oncelog.ErrCorrupt)
 	require.NoError(t, db.Close())
 }
 
@@ -453,14 +453,15 @@ func TestMergingShrunkBlocksCanBeStopped(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	s.stopBackground()
+	setMeta(t, s, RaftPosition{Index: 1, Term: 1}, "any", nil) // the merge flushes, and a flushed store needs an applied state
 	const spans = 5
 	writeSpans(t, s, spans)
 	writeSpans(t, s, spans)
 	all := binary.BigEndian.AppendUint64(make([]byte, 8), spans*tableIDs)
 	require.NoError(t, s.gen.db.Set(shrunkKey(), all, pebble.NoSync))
-	require.ErrorIs(t, s.gen.mergeShrunk(endAfterChecks(t, 2)), context.Canceled)
+	require.ErrorIs(t, s.mergeShrunk(endAfterChecks(t, 2), s.gen), context.Canceled)
 	require.Len(t, tablesOfBlocks(t, s, -1), 2*spans-2)
-	require.NoError(t, s.gen.mergeShrunk(t.Context()))
+	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
 	require.Len(t, tablesOfBlocks(t, s, -1), spans, "the next start merges the rest")
 }
 

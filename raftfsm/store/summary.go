@@ -35,6 +35,8 @@ type summary struct {
 	// floor is the id of the first event in a block, or 0 if there are no blocks. It's set when the
 	// database is opened.
 	floor uint64
+	// swept is the value of sweptKey. It's set when the database is opened.
+	swept uint64
 	// others is the sum of the hashes of everything except the events: of each entry of the state
 	// machine's metadata, of what retention has removed from each topic, and of its eras.
 	others uint64
@@ -47,7 +49,12 @@ type summary struct {
 
 // loadSummary reads the summary of a database and checks that its parts are consistent.
 func loadSummary(db pebble.Reader) (summary, error) {
-	return iterate(db, &pebble.IterOptions{}, readSummary)
+	sum, err := iterate(db, &pebble.IterOptions{}, readSummary)
+	if err != nil {
+		return summary{}, err
+	}
+	sum.swept, err = readNumber(db, sweptKey())
+	return sum, err
 }
 
 // readTopics adds the stored topics to the summary, and returns the number of their events.

@@ -1,0 +1,180 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
+
+// A sweep is a purge (see purge.go) of the events that retention has removed since the last sweep. No log entry asks
+// for it, so it leaves the queue alone, and each node sweeps at its own time.
+//
+// Each topic has a mark: its last swept event. The topic index leads to the blocks between that mark and the horizon.
+// The marks are written last, so after a crash, the next sweep finds the same blocks again.
+
+// sweepWindow is how many ids a sweep looks up at a time, which bounds its memory.
+const sweepWindow = 1 << 20
+
+// Sweep purges the store's files of all events that retention has removed so far, and returns their number.
+// Checkpoints that already exist keep their files. If ctx ends, the sweep continues in the background.
+func (s *Store) Sweep(ctx context.Context) (removed uint64, err error) {
+	removed = s.RemovedEvents()
+	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+		// The request is repeated, because a snapshot may have replaced the generation that had it.
+		isSwept, err := s.requestSweep(removed)
+		if isSwept || err != nil {
+			return removed, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-s.failed:
+			return removed, s.failure
+		case <-ctx.Done():
+			return removed, context.Cause(ctx)
+		}
+	}
+}
+
+// requestSweep asks the live generation to sweep a number of removed events, unless it already has.
+func (s *Store) requestSweep(removed uint64) (isSwept bool, err error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return false, err
+	}
+	defer s.genMu.RUnlock()
+	if gen.swept.Load() >= removed {
+		return true, nil
+	}
+	// If a concurrent call overwrites the goal with a lower one, the next call raises it again.
+	if gen.sweepGoal.Load() < removed {
+		gen.sweepGoal.Store(removed)
+		gen.prune()
+	}
+	return false, nil
+}
+
+// Swept returns how many removed events were swept before the checkpoint was created. See [Store.Sweep].
+func (c *Checkpoint) Swept() uint64 { return c.swept }
+
+// sweep does what [Store.Sweep] has asked for, if anything. Like purge, it runs on the goroutine of deleteRemoved.
+func (s *Store) sweep(ctx context.Context, gen *generation) error {
+	if gen.swept.Load() >= gen.sweepGoal.Load() {
+		return nil
+	}
+	w := sweep{s.newPurge(gen, s.currentHorizon())}
+	// A sweep can take long, and someone may be waiting for an erasure.
+	w.afterPart = func(ctx context.Context, _ uint64) error { return s.purge(ctx, gen) }
+	// The later steps matter even if no block has changed, because deleted and shrunk blocks linger in files.
+	return runSteps(ctx, w.blankRemoved, w.rewriteVirtualTables, w.awaitOldFiles, w.cleanIndex, w.saveMarks)
+}
+
+// sweep is a sweep in progress.
+type sweep struct{ *purge }
+
+// blankRemoved overwrites the records between the marks and the horizon.
+func (w sweep) blankRemoved(ctx context.Context) error {
+	// The first sweep examines every block. Earlier versions may have left the old version of a shrunk block in a
+	// table, and the topic index no longer leads there.
+	if w.gen.swept.Load() == 0 {
+		w.expired = w.horizon.Last
+		return w.blankBlocks(ctx)
+	}
+	marks, err := w.readMarks()
+	if err != nil {
+		return err
+	}
+	// A window covers all topics, so that a table is rewritten once, and not once for each of its topics.
+	for from := w.gen.blocks.Floor(); from <= w.horizon.Last; {
+		if from, err = w.findBlocks(marks, from); err != nil {
+			return err
+		}
+		if err := w.blankBlocks(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readMarks returns the marks, indexed like [view.Horizon.Removed].
+func (w sweep) readMarks() (marks []uint64, err error) {
+	marks = make([]uint64, len(w.horizon.Removed))
+	for topic, removed := range w.horizon.Removed {
+		if removed == 0 {
+			continue
+		}
+		if marks[topic], err = readNumber(w.gen.db, markKey(uint32(topic))); err != nil {
+			return nil, err
+		}
+	}
+	return marks, nil
+}
+
+// findBlocks sets ids to the blocks with unswept events in the window that begins at from. It returns the next
+// such block, or math.MaxUint64.
+func (w sweep) findBlocks(marks []uint64, from uint64) (next uint64, err error) {
+	w.ids = w.ids[:0]
+	return iterate(w.gen.db, layout.KeysOf(kindTopic), func(it *pebble.Iterator) (uint64, error) {
+		next := uint64(math.MaxUint64)
+		for topic, mark := range marks {
+			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
+			first, last := max(from, mark+1), w.horizon.Removed[topic]
+			if first > last {
+				continue
+			}
+			it.SetBounds(layout.TopicKey(uint32(topic), first), layout.TopicKey(uint32(topic), last+1))
+			for ok := it.First(); ok; ok = it.Next() {
+				_, block, err := layout.ParseTopicKey(it.Key())
+				if err != nil {
+					return 0, err
+				}
+				if block >= from+sweepWindow {
+					next = min(next, block)
+					break
+				}
+				w.ids = append(w.ids, block)
+			}
+			if err := it.Error(); err != nil { // the next seek would clear it
+				return 0, err
+			}
+		}
+		slices.Sort(w.ids)
+		return next, nil
+	})
+}
+
+// saveMarks durably moves the marks to the sweep's horizon.
+func (w sweep) saveMarks(context.Context) error {
+	if err := w.gen.writeMarks(w.horizon); err != nil {
+		return err
+	}
+	// A checkpoint only flushes for commits, so it would lack marks that are still in a memtable.
+	if err := w.store.flushAll(w.gen); err != nil {
+		return err
+	}
+	w.gen.swept.Store(w.horizon.RemovedEvents)
+	return nil
+}
+
+func (g *generation) writeMarks(h *view.Horizon) error {
+	b := g.db.NewBatch()
+	defer func() { _ = b.Close() }()
+	for topic, removed := range h.Removed {
+		if removed == 0 {
+			continue
+		}
+		if err := b.Set(markKey(uint32(topic)), binary.BigEndian.AppendUint64(nil, removed), nil); err != nil {
+			return err
+		}
+	}
+	if err := b.Set(sweptKey(), binary.BigEndian.AppendUint64(nil, h.RemovedEvents), nil); err != nil {
+		return err
+	}
+	return g.db.Apply(b, pebble.NoSync)
+}

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -92,15 +93,27 @@ func (r *Truncation) IsWasteful(fileSize int64) bool {
 	return isShort && fileSize > used+max(slack, used/2)
 }
 
-// droppable returns the last entry that the log may drop. The caller must hold mu.
-func (r *Truncation) droppable() uint64 {
-	from := r.keepFrom
+// HeldFrom returns the first entry that [Truncation.Hold] keeps, or math.MaxUint64.
+func (r *Truncation) HeldFrom() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.heldFrom()
+}
+
+func (r *Truncation) heldFrom() uint64 {
+	from := uint64(math.MaxUint64)
 	for h := range r.holds {
 		// A hold only counts within its size, so that a slow follower can't fill the disk.
 		if r.total-h.total <= h.bytes {
 			from = min(from, h.index)
 		}
 	}
+	return from
+}
+
+// droppable returns the last entry that the log may drop. The caller must hold mu.
+func (r *Truncation) droppable() uint64 {
+	from := min(r.keepFrom, r.heldFrom())
 	return min(r.cut, max(from, 1)-1)
 }
 

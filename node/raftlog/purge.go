@@ -78,13 +78,23 @@ func (l *Log) Purge(ctx context.Context, index, cut uint64) error {
 	return l.newPurge(index, cut).run(ctx)
 }
 
+// Cut is like [Log.Purge], but leaves [Log.Purged] as it is, because the remaining entries may contain erased events.
+func (l *Log) Cut(ctx context.Context, cut uint64) error {
+	l.rewriteMu.Lock()
+	defer l.rewriteMu.Unlock()
+	p := l.newPurge(l.Purged(), cut)
+	p.keepsIndex = true
+	return p.run(ctx)
+}
+
 // Shrink returns the unused space of the log's file, which bbolt never does. It works like a purge that
 // removes no entry.
 func (l *Log) Shrink(ctx context.Context) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
 	p := l.newPurge(l.Purged(), 0)
-	p.onlyShrinks = true
+	p.keepsIndex = true
+	p.keepsJournal = true
 	return p.run(ctx)
 }
 
@@ -108,8 +118,8 @@ type purge struct {
 	log *Log
 	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.
 	index, through uint64
-	// onlyShrinks means that index is from an earlier purge.
-	onlyShrinks bool
+	// keepsIndex means that index is from an earlier purge, and keepsJournal that the journal's old entries may stay.
+	keepsIndex, keepsJournal bool
 	// next is the new file. The entries up to copied are either in it or left out on purpose.
 	next   *chunks
 	copied uint64
@@ -126,7 +136,7 @@ func (p *purge) run(ctx context.Context) error {
 	}
 	// The journal has old entries too. It must be gone before the rename makes the log count as purged. The
 	// next journal only gets later entries, and is removed if the log drops any of them from its end.
-	if !p.onlyShrinks {
+	if !p.keepsJournal {
 		if err := p.do("drain the journal", l.drainJournal); err != nil {
 			return err
 		}
@@ -268,7 +278,7 @@ func (p *purge) replace(ctx context.Context) error {
 		return f.broken
 	}
 	// The copy may contain entries that the log has dropped from its end, so it must not count as purged.
-	if p.onlyShrinks && f.purged.Load() != p.index {
+	if p.keepsIndex && f.purged.Load() != p.index {
 		return errors.New("the log needs a purge first")
 	}
 	if err := p.complete(ctx, f.current); err != nil {

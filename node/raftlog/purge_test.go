@@ -257,6 +257,23 @@ func TestAPurgeRemovesTheJournal(t *testing.T) {
 	requireBounds(t, b.Log, last+2, last+2)
 }
 
+func TestACutRemovesEntriesWithoutCountingAsAPurge(t *testing.T) {
+	t.Parallel()
+	b := newBusyLog(t)
+	require.NoError(t, b.Purge(t.Context(), erasure, erasure))
+	startJournal(t, b.Log)
+	last := b.entries[len(b.entries)-1].Index
+	require.NoError(t, b.StoreLog(&raft.Log{Index: last + 1, Term: b.term, Data: []byte(secret)}))
+	require.NoError(t, b.StoreLog(sized(last+2, b.term, 1)))
+	require.Contains(t, string(contentOf(t, filepath.Join(b.dir, JournalFile))), secret)
+	b.applied = last + 2
+	require.NoError(t, b.Cut(t.Context(), last+1))
+	require.False(t, hasSecret(t, b.dir))
+	requireBounds(t, b.Log, last+2, last+2)
+	require.NoError(t, b.readPurged())
+	require.EqualValues(t, erasure, b.Purged())
+}
+
 // A deposed leader may have written a retry of an erased event that was never committed.
 func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	t.Parallel()

@@ -71,6 +71,7 @@
 //	mv meter u32                                a meter's later revisions and its protection, see package meter
 //	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
 //	mx name                                     metadata of the state machine
+//	my                                          the log's own time at which the next daily round is due: ms u64
 //	mz                                          which refused events the erasures cover, see refusals.go
 //
 // Topic ids start at 0, in the order in which the topics first occurred. A block contains at most

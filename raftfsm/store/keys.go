@@ -36,6 +36,7 @@ const (
 	metaDefinition   = 'd'
 	metaEras         = 'g'
 	metaEmptied      = 'b'
+	metaNextRound    = 'y'
 	metaRetried      = 'e'
 	metaScopes       = 'z'
 	metaShrunk       = 'r'
@@ -69,6 +70,9 @@ func sweptKey() []byte { return []byte{kindMeta, metaSwept} }
 
 // markKey is the key of a topic's last removed event as of the last complete sweep.
 func markKey(topic uint32) []byte { return binary.BigEndian.AppendUint32(sweptKey(), topic) }
+
+// nextRoundKey is the key of [Store.NextRound], in milliseconds.
+func nextRoundKey() []byte { return []byte{kindMeta, metaNextRound} }
 
 func appliedStateKey() []byte { return []byte{kindMeta, metaApplied} }
 

@@ -51,6 +51,12 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 	return s.file != attempt.file || s.entries < attempt.entries*3/4
 }
 
+// HasRoomToCopy reports whether the log's entries from an index onward can be copied to a new file. A copy that fills
+// the disk would stop the node.
+func (k *Keeper) HasRoomToCopy(from uint64) bool {
+	return k.Disk.Room() > 2*uint64(k.Group.Truncation.SizeFrom(from).Disk)
+}
+
 // awaitWaste waits until the file is worth rewriting. It returns false if ctx ends first.
 func (k *Keeper) awaitWaste(ctx context.Context) bool {
 	truncation := k.Group.Truncation
@@ -58,9 +64,7 @@ func (k *Keeper) awaitWaste(ctx context.Context) bool {
 		if !sleep.For(ctx, membership.UntilNext(interval)) {
 			return false
 		}
-		// A copy that fills the disk would stop the node.
-		hasRoom := k.Disk.Room() > 2*uint64(truncation.SizeFrom(0).Disk)
-		if hasRoom && truncation.IsWasteful(k.Group.Log.FileSize()) {
+		if k.HasRoomToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
 			checks++
 		} else {
 			checks = 0

@@ -297,6 +297,15 @@ func (g *Group) Tick() uint64 {
 	return uint64(g.clock.time(g.CurrentTerm(), g.knownTime()) / time.Millisecond)
 }
 
+// LogTime returns the log's own time on any node. A follower's is a few seconds old, and stands still without a leader.
+func (g *Group) LogTime() time.Duration {
+	// Tick would start the clock of a term that this node has yet to win, so the election would count against leases.
+	if _, err := g.Leads(); err != nil && g.config.TestTick == nil {
+		return g.knownTime()
+	}
+	return time.Duration(g.Tick()) * time.Millisecond
+}
+
 // HearTick records the log's own time, as reported by the leader of a term. If this node becomes
 // the next leader, it continues from there, because the last log entry with a time may be old. The
 // reporting leader may have just lost its quorum without knowing it, so HearTick subtracts twice

@@ -12,6 +12,14 @@ func (g *Group) PurgeLog(ctx context.Context, index, cut uint64) error {
 	return g.Log.Purge(ctx, index, cut)
 }
 
+// CutLog is [raftlog.Log.Cut] for the log that Raft is using.
+func (g *Group) CutLog(ctx context.Context, cut uint64) error {
+	if err := g.truncate(cut); err != nil {
+		return err
+	}
+	return g.Log.Cut(ctx, cut)
+}
+
 // truncate drops the entries up to an applied one from the log.
 func (g *Group) truncate(through uint64) error {
 	// Only entries that the store has on disk may leave the log.

@@ -8,6 +8,7 @@
 //   - retries.go starts one purge for many retries of erased events.
 //   - purge.go purges the Raft log.
 //   - pending.go finds the nodes that are pending.
+//   - expired.go purges what retention has removed, once a day.
 package erase
 
 import (
@@ -35,9 +36,11 @@ import (
 type Eraser struct {
 	Group   *consensus.Group
 	Cluster part.Cluster
-	// Pause is how long retries of erased events are collected before one purge removes them all.
+	// Pause is how long retries of erased events are collected before one purge removes them all. It's also the
+	// pause after a daily round has failed.
 	Pause time.Duration
-	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry.
+	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry. A daily round
+	// waits as long for such a member, but then keeps the entry.
 	Patience time.Duration
 	Keeper   *catchup.Keeper
 	Logger   *slog.Logger

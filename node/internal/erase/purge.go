@@ -33,10 +33,11 @@ func (e *Eraser) AwaitStore(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// Run starts the purges that retries require, and purges this node's Raft log, until ctx ends.
+// Run starts the purges that retries require, runs the daily rounds, and purges this node's Raft log, until ctx ends.
 func (e *Eraser) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { e.purgeRetries(ctx) })
+	running.Go(func() { e.purgeExpired(ctx) })
 	defer running.Wait()
 	looked := time.Now()
 	for pause := idlePoll; sleep.For(ctx, pause); {

@@ -42,12 +42,19 @@ func (e *Eraser) startPurge(ctx context.Context) error {
 		_, err := e.Cluster.Propose(ctx, fsm.NewPurge())
 		return err
 	}
-	// The log must keep an entry after the purged ones. No consumer has the empty name, so this one changes
-	// nothing.
 	due := fsm.PurgeDue()
-	_, err := e.Cluster.Propose(ctx, raftfsm.NewAckClaim(consumer.Ack{}))
-	if err == nil || raftfsm.IsRejection(err) {
-		e.unlisted.Store(due)
+	if err := e.proposeNothing(ctx); err != nil {
+		return err
+	}
+	e.unlisted.Store(due)
+	return nil
+}
+
+// proposeNothing appends an entry that changes nothing, because the log must keep an entry after the purged ones.
+func (e *Eraser) proposeNothing(ctx context.Context) error {
+	_, err := e.Cluster.Propose(ctx, raftfsm.NewAckClaim(consumer.Ack{})) // no consumer has the empty name
+	if raftfsm.IsRejection(err) {
+		return nil
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -35,12 +36,7 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) (err error) {
 		return errBackupBusy
 	}
 	defer s.backups.leave()
-	var content io.ReadCloser
-	var size int64
-	err = s.withTimeout(r, func(ctx context.Context) (err error) {
-		content, size, err = s.log.Backup(ctx, c)
-		return err
-	})
+	content, size, err := s.beginBackup(r, c)
 	if err != nil {
 		return err
 	}
@@ -60,6 +56,19 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) (err error) {
 	s.audit(r).Info("backup begun", "bytes", size)
 	s.sendAll(r, out, content)
 	return nil
+}
+
+// beginBackup has no deadline, because the node may first have to purge what retention has removed.
+func (s *Server) beginBackup(r *http.Request, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+	timeout, err := s.timeout(r.Header)
+	if err != nil {
+		return nil, 0, err
+	}
+	ctx, cancel := startWork(r, endless)
+	defer cancel()
+	defer context.AfterFunc(s.stopping, cancel)()
+	content, size, err := s.log.Backup(ctx, c, timeout)
+	return content, size, asUnavailable(err)
 }
 
 // sendAll sends everything in content. It closes the connection if the client has disconnected or

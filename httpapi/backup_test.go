@@ -16,7 +16,7 @@ import (
 )
 
 // Backup returns the text in the field backup.
-func (l *fakeLog) Backup(_ context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+func (l *fakeLog) Backup(_ context.Context, c oncelog.Consistency, _ time.Duration) (io.ReadCloser, int64, error) {
 	if l.noQuorum.Load() && c == oncelog.Linearizable {
 		return nil, 0, oncelog.ErrUnavailable
 	}

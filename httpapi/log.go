@@ -99,8 +99,9 @@ type Operator interface {
 	// describes the reason.
 	Ready(ctx context.Context) error
 	// Backup returns a backup of the whole log and its exact size in bytes. The caller must close
-	// it. The server requests only one backup at a time.
-	Backup(ctx context.Context, c oncelog.Consistency) (content io.ReadCloser, size int64, err error)
+	// it. The server requests only one backup at a time. timeout limits the wait for a majority and for erasures,
+	// but not the purge of what retention has removed.
+	Backup(ctx context.Context, c oncelog.Consistency, timeout time.Duration) (content io.ReadCloser, size int64, err error)
 	// TransferLeadership makes the node named to the leader, or any other node if to is "". It
 	// returns the new leader's name when the transfer is complete.
 	TransferLeadership(ctx context.Context, to string) (leader string, err error)

@@ -284,9 +284,11 @@ func (s *Server) timeout(h http.Header) (time.Duration, error) {
 	return min(timeout, s.cfg.RequestTimeout), err
 }
 
+// endless is a timeout that never passes.
+const endless = time.Duration(math.MaxInt64 / 2)
+
 // requestedTimeout returns the value of the header Request-Timeout, which is centuries without it.
 func requestedTimeout(h http.Header) (time.Duration, error) {
-	const endless = time.Duration(math.MaxInt64 / 2)
 	value := h.Get("Request-Timeout")
 	if value == "" {
 		return endless, nil

@@ -149,33 +149,44 @@ func (s service) RemoveRetention(ctx context.Context, topic string) error {
 
 // Backup returns a backup of the whole log as one stream, and its exact size in bytes. Package
 // backup documents the format. With a linearizable read, the backup contains everything
-// acknowledged before the call, and nothing of the events that were erased before it. If the store
-// isn't purged in time, the error is an [oncelog.ErrUnavailable]. The caller must close the stream;
-// until then, files that the store no longer needs still use disk space.
-func (s service) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+// acknowledged before the call, and nothing of the events that were erased or removed before it. The caller must
+// close the stream; until then, files that the store no longer needs still use disk space.
+//
+// timeout limits the wait for a majority and for erasures, after which the error is an [oncelog.ErrUnavailable].
+// Only ctx limits the purge of removed events, because each retry would have to wait for newer removals.
+func (s service) Backup(ctx context.Context, c oncelog.Consistency, timeout time.Duration) (io.ReadCloser, int64, error) {
 	if s.config.TestClock != nil { // a restored cluster would keep the made-up time
 		return nil, 0, fmt.Errorf("%w: a node with a test clock has no backups; export its events instead", oncelog.ErrRefused)
 	}
-	if err := s.prepare(ctx, c); err != nil {
-		return nil, 0, err
-	}
-	erasure := uint64(0)
+	var erasure, removed uint64
 	if c != oncelog.Stale {
-		erasure = s.group.FSM.Erasures().Index
-	}
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
-	if err := s.eraser.AwaitStore(ctx, erasure); err != nil {
-		return nil, 0, err
+		var err error
+		if erasure, err = s.awaitErasures(ctx, timeout); err != nil {
+			return nil, 0, err
+		}
+		if removed, err = s.eraser.SweepStore(ctx); err != nil {
+			return nil, 0, err
+		}
 	}
 	b, err := s.newBackup()
 	if err != nil {
 		return nil, 0, err
 	}
-	if b.Purged() < erasure { // a snapshot from the leader has replaced the store in between
+	if b.Purged() < erasure || b.Swept() < removed { // a snapshot from the leader has replaced the store in between
 		return nil, 0, errors.Join(erase.ErrPurging, b.Close())
 	}
 	return b, b.Size, nil
+}
+
+// awaitErasures waits until this node is up to date, and its store is purged. It returns the last erasure's index.
+func (n *Node) awaitErasures(ctx context.Context, timeout time.Duration) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := n.prepare(ctx, oncelog.Linearizable); err != nil {
+		return 0, err
+	}
+	erasure := n.group.FSM.Erasures().Index
+	return erasure, n.eraser.AwaitStore(ctx, erasure)
 }
 
 func (n *Node) newBackup() (*backup.Backup, error) {

@@ -82,7 +82,7 @@ func TestErase(t *testing.T) {
 			_, err := n.service().Erase(ctx, wrong, "")
 			require.ErrorIs(t, err, oncelog.ErrCursorAhead)
 		}
-		running, _, err := n.service().Backup(ctx, oncelog.Linearizable)
+		running, _, err := n.service().Backup(ctx, oncelog.Linearizable, time.Minute)
 		require.NoError(t, err)
 
 		erased, err := n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{id, id}, Log: n.group.FSM.Cluster().String(), Reason: "ticket 4711"}, "admin")
@@ -95,7 +95,7 @@ func TestErase(t *testing.T) {
 		totals, err := n.local().Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, []uint64{1, 1}, []uint64{totals.Count, totals.Erased})
-		next, _, err := n.service().Backup(ctx, oncelog.Linearizable)
+		next, _, err := n.service().Backup(ctx, oncelog.Linearizable, time.Minute)
 		require.NoError(t, err)
 		content, err := io.ReadAll(next)
 		require.NoError(t, errors.Join(err, next.Close()))
@@ -130,7 +130,7 @@ func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
 	n := start(t, c)
 	awaitReady(t, n)
 	_, id := publishPassword(t, n)
-	running, _, err := n.service().Backup(ctx, oncelog.Linearizable)
+	running, _, err := n.service().Backup(ctx, oncelog.Linearizable, time.Minute)
 	require.NoError(t, err)
 	_, err = n.service().Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "admin")
 	require.NoError(t, err)

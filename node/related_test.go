@@ -20,7 +20,7 @@ import (
 // backUp returns a backup of a node's log.
 func backUp(t *testing.T, n *Node) *backup.File {
 	t.Helper()
-	content, _, err := n.service().Backup(t.Context(), oncelog.Linearizable)
+	content, _, err := n.service().Backup(t.Context(), oncelog.Linearizable, time.Minute)
 	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "backup")
 	_, _, err = backup.Save(t.Context(), path, content)

@@ -104,7 +104,7 @@ func TestATestClockStaysOutOfOtherClusters(t *testing.T) {
 
 		require.Regexp(t, "^404.*no test clock", postTo(t, production, "/test/clock", `{"by":"1d"}`, nil))
 		require.Regexp(t, "^404.*--temporary", postTo(t, production, "/test/lose-next-reply", `{}`, nil))
-		_, _, err := test.service().Backup(t.Context(), oncelog.Linearizable)
+		_, _, err := test.service().Backup(t.Context(), oncelog.Linearizable, time.Minute)
 		require.ErrorIs(t, err, oncelog.ErrRefused)
 	})
 }

@@ -200,6 +200,9 @@ func New(s *store.Store, by Info) (_ *Backup, err error) {
 // Purged returns the log index up to which the backup contains nothing of erased events.
 func (b *Backup) Purged() uint64 { return b.checkpoint.Purged() }
 
+// Swept is [store.Checkpoint.Swept].
+func (b *Backup) Swept() uint64 { return b.checkpoint.Swept() }
+
 // VerifyChecksums is [store.Checkpoint.VerifyChecksums].
 func (b *Backup) VerifyChecksums(ctx context.Context) error { return b.checkpoint.VerifyChecksums(ctx) }
 

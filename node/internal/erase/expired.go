@@ -20,6 +20,16 @@ const (
 
 var errNoRoom = errors.New("the disk has no room for a copy of the Raft log")
 
+// SweepStore purges the store of what retention has removed so far, and returns the number of those events. If ctx
+// ends before that, it returns an [ErrPurging], and the sweep continues.
+func (e *Eraser) SweepStore(ctx context.Context) (removed uint64, err error) {
+	removed, err = e.Group.Store.Sweep(ctx)
+	if err != nil && ctx.Err() != nil {
+		return 0, ErrPurging
+	}
+	return removed, err
+}
+
 // purgeExpired runs the rounds, until ctx ends.
 func (e *Eraser) purgeExpired(ctx context.Context) {
 	for sleep.For(ctx, roundPoll) {

@@ -21,8 +21,8 @@ const (
 	retryPause = 10 * time.Second
 )
 
-// ErrPurging means that the store still contains erased events.
-var ErrPurging error = busyError("this node is still purging erased events from its files; try again")
+// ErrPurging means that the store still contains erased or removed events.
+var ErrPurging error = busyError("this node is still purging erased or removed events from its files; try again")
 
 // AwaitStore waits until a new checkpoint of the store is purged up to a log index. If ctx ends
 // before that, it returns an [ErrPurging].

@@ -19,6 +19,9 @@ import (
 
 var agingRule = oncelog.RetentionRule{Topic: "aging", MaxAge: 20 * time.Second}
 
+// agingMark is in the payload of each event of that rule. It's random, so that compression leaves it intact.
+const agingMark = "Jx7Qe2Vb9LwT4nYs"
+
 // retentionDelay is how long an event may outlive its age: a minute until its time is recorded, and two rounds of
 // retention.
 const retentionDelay = 85 * time.Second
@@ -50,7 +53,9 @@ func (a *aging) run(ctx context.Context) {
 		newest := len(a.sent)
 		a.sent = append(a.sent, a.date())
 		for _, number := range []int{newest, a.random.IntN(newest + 1)} {
-			if position := a.publishOwn(ctx, rig.Event(agingRule.Topic, strconv.Itoa(number))); position != 0 {
+			e := rig.Event(agingRule.Topic, strconv.Itoa(number))
+			e.Payload = fmt.Appendf(nil, `{"mark":%q}`, agingMark)
+			if position := a.publishOwn(ctx, e); position != 0 {
 				a.acked = append(a.acked, number)
 			}
 		}

@@ -51,6 +51,7 @@ func TestSimulation(t *testing.T) {
 		s.requireWhole(t)
 		if s.calendar != nil {
 			s.requireClosedMonths()
+			s.requireExpiredGone()
 		}
 		covered.add(s)
 	})

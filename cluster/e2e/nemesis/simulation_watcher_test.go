@@ -18,8 +18,11 @@ var rareMessages = map[string]string{
 	"the leader is lost: standing for election":  "followers agree on a lost leader",
 	"pipelining replication":                     "a distant follower gets a pipeline",
 	"purged the erased events from the Raft log": "a Raft log is purged",
+	rig.RoundEnded:                               roundEnded,
 	"the backup works again":                     "a backup resumes",
 }
+
+const roundEnded = "a daily round purges removed events"
 
 // The other rare states that a watcher counts.
 const (

@@ -24,6 +24,9 @@ const (
 	SecretMark  = "Zq8#vK2!xW9$mR4"
 )
 
+// RoundEnded is in a node's output after each daily purge of what retention has removed.
+const RoundEnded = "purged the events that retention has removed"
+
 // AwaitPurged waits until all nodes have purged the erased events.
 func AwaitPurged(tb testing.TB, c *cluster.Cluster) {
 	tb.Helper()

@@ -149,10 +149,12 @@ func (n *agingNode) reads() map[string]func() {
 		"a total since yesterday":    {Since: yesterday},
 		"a total of a topic's month": {Topics: []string{"usage"}, Since: n.now.Add(-30 * day)},
 		"a total of all usage":       {Topics: []string{"usage"}},
-		"a total of an old week":     {Since: longAgo, Until: longAgo.Add(7 * day)},
 	} {
 		reads[name] = func() { n.total(q) }
 	}
+	// Only invoices are left of that week, so a plain total would be an error.
+	oldWeek := oncelog.Aggregation{Query: oncelog.Query{Since: longAgo, Until: longAgo.Add(7 * day)}, Window: "day"}
+	reads["a chart of an old week"] = func() { n.aggregate(oldWeek) }
 	if !n.invoices.Forever {
 		reads["a total of everything"] = func() { n.total(oncelog.Query{}) }
 	}
@@ -176,9 +178,11 @@ func (n *agingNode) requireEvents(totals oncelog.Totals, _ iter.Seq[oncelog.Row]
 	return nil
 }
 
-func (n *agingNode) total(q oncelog.Query) {
-	a := oncelog.Aggregation{Query: q, Functions: []oncelog.Function{{Kind: oncelog.Sum, Field: "n"}}}
-	require.NoError(n.t, aggregate.NewRunner(n.store).Run(n.t.Context(), a, n.requireEvents), "%+v", q)
+func (n *agingNode) total(q oncelog.Query) { n.aggregate(oncelog.Aggregation{Query: q}) }
+
+func (n *agingNode) aggregate(a oncelog.Aggregation) {
+	a.Functions = []oncelog.Function{{Kind: oncelog.Sum, Field: "n"}}
+	require.NoError(n.t, aggregate.NewRunner(n.store).Run(n.t.Context(), a, n.requireEvents), "%+v", a)
 }
 
 func (n *agingNode) readMeter(q oncelog.MeterQuery) {

@@ -152,7 +152,7 @@ func (s service) RemoveRetention(ctx context.Context, topic string) error {
 // acknowledged before the call, and nothing of the events that were erased or removed before it. The caller must
 // close the stream; until then, files that the store no longer needs still use disk space.
 //
-// timeout limits the wait for a majority and for erasures, after which the error is an [oncelog.ErrUnavailable].
+// timeout limits the wait for a majority and for erasures. Then the error is an [oncelog.ErrUnavailable].
 // Only ctx limits the purge of removed events, because each retry would have to wait for newer removals.
 func (s service) Backup(ctx context.Context, c oncelog.Consistency, timeout time.Duration) (io.ReadCloser, int64, error) {
 	if s.config.TestClock != nil { // a restored cluster would keep the made-up time

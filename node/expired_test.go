@@ -36,7 +36,7 @@ func startExpiring(t *testing.T) *expiring {
 	return x
 }
 
-// sharedBlock returns a batch in which one signup with the password lies between kept events. There are so many of those
+// sharedBlock returns a batch with one signup with the password between kept events. There are enough kept events
 // that the store doesn't shrink their block.
 func sharedBlock(name string) []oncelog.Event {
 	events := make([]oncelog.Event, 40)

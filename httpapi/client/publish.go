@@ -98,7 +98,7 @@ func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]on
 
 // BatchError means that each event of a batch has its outcome, but at least one isn't stored. It matches
 // the error that [Client.Publish] would return for the first such event: an [oncelog.ErrConflict] or an
-// [oncelog.ErrOverLimit]. Sending the batch again doesn't change any outcome.
+// [oncelog.ErrOverLimit]. Retrying the batch doesn't change any outcome.
 type BatchError struct {
 	// Receipts has a receipt for each event, in the batch's order. [oncelog.Receipt.Err] is nil for the stored ones.
 	Receipts []oncelog.Receipt

@@ -528,7 +528,7 @@ func adviceForCopy(m *oncelog.Member) string {
 	c := m.Copy
 	if c.Stage == oncelog.CopyNoRoom {
 		return fmt.Sprintf("%s has no room for a copy of the store: it needs %s of free disk space, and has %s. "+
-			"Free some space there or enlarge its disk, and it continues by itself.",
+			"Free some space there or enlarge its disk, and it continues automatically.",
 			m.Name, english.Size(c.NeededBytes), english.Size(m.DiskFree))
 	}
 	text := fmt.Sprintf("%s is %s a copy of the store: %d%% of %s", m.Name, c.Stage, int(100*c.Done), english.Size(c.Bytes))

@@ -61,7 +61,7 @@ func TestASweepPurgesWhatWasRemovedSinceTheLastOne(t *testing.T) {
 		require.Empty(t, removedInFiles(t, s, fs, all))
 		require.Equal(t, state, s.State())
 		require.Equal(t, kept, collect(t, s, oncelog.Query{}))
-		require.Zero(t, s.Purging(), "a sweep is no erasure")
+		require.Zero(t, s.Purging(), "a sweep isn't an erasure")
 		requireVerified(t, s)
 	}
 	require.Equal(t, []Outcome{{ID: 984, Duplicate: true}}, publish(t, s, all[983]).Outcomes)

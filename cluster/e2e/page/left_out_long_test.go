@@ -14,7 +14,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
-// A node rejects these totals at first. The page must still show them, and say what they lack.
+// A node rejects these totals at first. The page must still show them, and report what they lack.
 func TestPageShowsWhatATotalLeavesOut(t *testing.T) {
 	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	publishPayloads(t, n, "order", `{"price":100}`)

@@ -45,7 +45,7 @@ func (p *plan) slotOfAmount(name string) (slot int, ok bool) {
 	return slot, isSum || slices.ContainsFunc(p.extras, func(e extra) bool { return e.slot == slot })
 }
 
-// slotsOfSum returns the slots of the meter's own sum, in the order in which amountAt tries them.
+// slotsOfSum returns the slots of the meter's own sum. amountAt tries them in this order.
 func (p *plan) slotsOfSum() (slots []int) {
 	own := p.inputs[0].slot
 	for _, a := range p.aliases {

@@ -21,7 +21,7 @@ func Reaches(rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRu
 	return slices.ContainsFunc(topics, func(topic string) bool { return ruleOf(topic) == rule }) || topics.Match(rule.Topic)
 }
 
-// Followed returns the rule that a new rule takes its topics from: the one that it replaces, or a more general one.
+// Followed returns the rule that a new rule takes its topics from: its earlier version, or a more general rule.
 func Followed(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) oncelog.RetentionRule {
 	patterns := slices.DeleteFunc(slices.Clone(rules), func(r oncelog.RetentionRule) bool { return r.Literal })
 	return ruleset.Finder(patterns)(rule.Topic)

@@ -67,6 +67,8 @@ func (s *Server) beginBackup(r *http.Request, c oncelog.Consistency) (io.ReadClo
 	ctx, cancel := startWork(r, endless)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
+	ctx, stopProbes := untilClientLeaves(ctx, r) // an abandoned request must not block the next backup
+	defer stopProbes()
 	content, size, err := s.log.Backup(ctx, c, timeout)
 	return content, size, asUnavailable(err)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -71,19 +72,54 @@ func TestABackupHasNoPayloadsThatWereRemovedBeforeIt(t *testing.T) {
 	require.Equal(t, state.Topics, restored.Topics)
 }
 
+// startWithStalledSweep starts a node whose next sweep waits until the returned backup is closed.
+func startWithStalledSweep(t *testing.T) (n *Node, running io.Closer) {
+	t.Helper()
+	c, free := testNode(t, "n1"), new(atomic.Uint64)
+	c.DiskReserve, c.RequestTimeout = 1<<20, 5*time.Second
+	free.Store(2 << 20) // only on such a tight disk does a sweep wait
+	c.store = func(o *store.Options) { o.FS = measuredDisk{vfs.Default, free} }
+	n = startAfterFirstRound(t, c)
+	removeAPassword(t, n, "second")
+	running, err := n.newBackup()
+	require.NoError(t, err)
+	return n, running
+}
+
+func TestABackupThatIsAbandonedDuringItsSweepBlocksNoOther(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		n, running := startWithStalledSweep(t)
+		defer func() { require.NoError(t, running.Close()) }()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := statusOfBackup(ctx, n, oncelog.Linearizable)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		time.Sleep(5 * time.Second)
+
+		status, err := statusOfBackup(t.Context(), n, oncelog.Stale)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, status)
+	})
+}
+
+func statusOfBackup(ctx context.Context, n *Node, c oncelog.Consistency) (int, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.url()+"/backup?consistency="+c.String(), nil)
+	if err != nil {
+		return 0, err
+	}
+	response, err := httpClientOf(n).Do(r)
+	if err != nil {
+		return 0, err
+	}
+	return response.StatusCode, response.Body.Close()
+}
+
 // If the sweep had a deadline, each retry would have to wait for newer removals.
 func TestTheSweepBeforeABackupOutlastsTheRequestTimeout(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
-		c, free := testNode(t, "n1"), new(atomic.Uint64)
-		c.DiskReserve, c.RequestTimeout = 1<<20, 5*time.Second
-		free.Store(2 << 20)
-		c.store = func(o *store.Options) { o.FS = measuredDisk{vfs.Default, free} }
-		n := startAfterFirstRound(t, c)
-		removeAPassword(t, n, "second")
-		// On such a tight disk, the sweep waits for this backup.
-		running, err := n.newBackup()
-		require.NoError(t, err)
+		n, running := startWithStalledSweep(t)
 		const delay = 12 * time.Second
 		time.AfterFunc(delay, func() { _ = running.Close() })
 

@@ -191,6 +191,35 @@ func TestARoundKeepsWhatAnAbsentFollowerNeeds(t *testing.T) {
 	})
 }
 
+func TestAReturningNodeCatchesUpBeforeItsRound(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		x := startExpiring(t)
+		leader, others := leaderOf(t, x.nodes)
+		down, running := others[0], []*restartable{leader, others[1]}
+		x.publish(leader, sharedBlock("first")...)
+		x.expire()
+		x.awaitRound(x.nodes...)
+		x.publish(leader, sharedBlock("second")...)
+		x.flush()
+		require.NoError(t, down.Close())
+		x.advance(oneDay)
+		x.awaitRound(running...)
+
+		// The node's round is due well before anyone can tell it about the second removal.
+		for _, n := range running {
+			require.NoError(t, n.Close())
+		}
+		down.restart()
+		time.Sleep(10 * time.Second)
+		for _, n := range running {
+			n.restart()
+		}
+		x.awaitRound(down)
+		require.False(t, hasPassword(t, down.c.DataDir))
+	})
+}
+
 func TestARoundKeepsTheEntriesAfterACopy(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {

@@ -45,12 +45,16 @@ func (e *Eraser) runRoundIfDue(ctx context.Context) error {
 	if g.Store.RemovedEvents() == 0 {
 		return nil
 	}
-	now := g.LogTime()
 	due, err := g.Store.NextRound()
-	if err != nil || now < due {
+	if err != nil || g.LogTime() < due {
 		return err
 	}
-	begun, next := time.Now(), now.Truncate(day)+day
+	next := g.LogTime().Truncate(day) + day
+	// A node that was down would otherwise spend the day's round before it has heard of the latest removals.
+	if err := g.CatchUp(ctx); err != nil {
+		return err
+	}
+	begun := time.Now()
 	removed, err := g.Store.Sweep(ctx)
 	if err != nil {
 		return err

@@ -46,7 +46,7 @@ func TestTheViewAgreesWithAggregate(t *testing.T) {
 	compare := func(view, topic, since, until string) {
 		t.Helper()
 		want := table(t, oncelog(nil, "aggregate", "--topic", topic, "--since", since, "--until", until,
-			"--sum", "amount", "--by", "customer", "--output", "csv"))
+			"--sum", "amount", "--skip-invalid", "--by", "customer", "--output", "csv"))
 		got := query(t, strings.ReplaceAll(view, "lake/usage", "lake/"+topic), fmt.Sprintf(
 			"SELECT customer, count(*), sum(amount) FROM usage WHERE timestamp >= '%s' AND timestamp < '%s' GROUP BY 1",
 			since, until))

@@ -84,7 +84,7 @@ func TestEnginesReadParquetExactly(t *testing.T) {
 		{"amount", "amount", "amount<0", "amount < 0"},
 		{"odd", "odd", "customer odd!=1e20 odd!=1.4999999999999999e-06", "source = 'api' AND payload NOT SIMILAR TO '.*odd.:(1e20|1.4999).*'"},
 	} {
-		args := []string{"aggregate", "--sum", c.sum, "--by=customer", "--output=csv"}
+		args := []string{"aggregate", "--sum", c.sum, "--skip-invalid", "--by=customer", "--output=csv"}
 		for condition := range strings.FieldsSeq(c.where) {
 			args = append(args, "--where", condition)
 		}

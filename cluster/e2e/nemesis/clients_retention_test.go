@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ type aging struct {
 	acked []int
 	// hasWrongClocks means that events may rightly stay. removed counts the reads that found an event removed.
 	hasWrongClocks bool
-	removed        int
+	removed        atomic.Int64
 }
 
 func (a *aging) start(t *testing.T, c *cluster.Cluster) { requireRule(t, c, agingRule) }
@@ -78,7 +79,7 @@ func (a *aging) checkKept(ctx context.Context) (int, error) {
 	if len(gone) == 0 {
 		return len(kept), nil
 	}
-	a.removed++
+	a.removed.Add(1)
 	youngest := slices.Max(gone)
 	if age := a.date().Sub(a.sent[youngest]); age < agingRule.MaxAge {
 		a.fault(fmt.Errorf("%s has removed %s/%d after %s", n, agingRule.Topic, youngest, age))

@@ -24,7 +24,7 @@ func TestARoundForcesNeitherACopyNorAGapInTheBackups(t *testing.T) {
 			s.publishFor(3*time.Second, leader)
 			s.crash(s.others(leader)[0])
 			time.Sleep(agingRule.MaxAge + retentionDelay)
-			require.Positive(t, s.aging.removed)
+			require.Positive(t, s.aging.removed.Load())
 			require.Zero(t, s.watcher.states()[roundEnded], "the rounds wait for the follower")
 			s.heal()
 			s.awaitRounds(s.plan.nodes)

@@ -73,7 +73,7 @@ func (w *workload) clientStates() counts {
 		"a hold finds no room":               w.traffic.Count(history.NoRoom),
 		"a hold has another holder":          w.traffic.Count(history.Taken),
 		"a read finds a window expired":      w.rates.gone,
-		"a read finds events removed by age": w.aging.removed,
+		"a read finds events removed by age": int(w.aging.removed.Load()),
 		"a retry's key has expired":          w.shipper.tooOld,
 		"a worker repeats an event":          w.team.repeated,
 		"a worker gives lanes back":          int(w.team.givenBack.Load()),

@@ -46,8 +46,10 @@ func TestRoundsNextToCrashesAndErasures(t *testing.T) {
 		s.found()
 		s.run(t, s.storm)
 		s.requireWhole(t)
+		// The seed decides how many days have passed so far. Only the next day's rounds are certain.
+		earlier := s.watcher.states()[roundEnded]
 		s.requireExpiredGone()
-		require.Greater(t, s.watcher.states()[roundEnded], p.nodes)
+		s.awaitRounds(earlier + p.nodes)
 	})
 }
 

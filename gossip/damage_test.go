@@ -180,7 +180,7 @@ func (l link) deliver(m message) {
 	synctest.Wait()
 }
 
-// exchange sends data, and reads until the node hangs up. It may do so at any point.
+// exchange sends data, and reads until the node hangs up. It may hang up at any point.
 func exchange(conn net.Conn, data []byte) {
 	_, _ = conn.Write(data)
 	_, _ = io.Copy(io.Discard, conn)

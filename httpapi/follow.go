@@ -54,7 +54,7 @@ func (s *Server) follow(
 	}
 	review := s.reviewerFor(w, r, q)
 	l.check = func(newest uint64, c oncelog.Consistency) error {
-		if err := review(); err != nil { // the node has caught up, or has given up on that
+		if err := review(); err != nil { // the node has caught up, or its wait has timed out
 			return err
 		}
 		return s.checkPlace(w.Header(), p, placeOf(r, p, &q), newest, c)

@@ -117,7 +117,7 @@ type eventReader struct {
 	waited time.Duration
 }
 
-// readList yields the events that the log has now, with as many requests as that takes.
+// readList yields the events that the log has now. That can take several requests.
 func (r *eventReader) readList(ctx context.Context) error {
 	// Only an array shows where it ends. Some proxies end a broken response cleanly, so with one
 	// event per line, half of a list would look like all of it.

@@ -103,7 +103,7 @@ func startExpiringLog(b *testing.B, events int) *expiringLog {
 	return l
 }
 
-// publish publishes a batch of four topics, one of which is given.
+// publish publishes a batch with the given topic and three others.
 func (l *expiringLog) publish(topic string) error {
 	topics := [expiringShare]string{topic, "order", "usage", "invoice"}
 	events := make([]oncelog.Event, batchEvents)

@@ -39,7 +39,7 @@ func TestRoundsNextToTheLastRelease(t *testing.T) {
 	defer log.Close()
 	batch := []oncelog.Event{rig.Event("signup", "1")}
 	batch[0].Payload = fmt.Appendf(nil, `{"password":%q}`, rig.SecretMark)
-	for i := range 100 { // so many that the block isn't shrunk
+	for i := range 100 { // enough to keep the block from being shrunk
 		batch = append(batch, rig.Event("order", fmt.Sprint(i)))
 	}
 	_, err = log.PublishBatch(ctx, batch)

@@ -188,7 +188,7 @@ func (s *scene) keepOnly(events int) {
 	})
 }
 
-// firstID requires the error for removed events, and returns the position from which none is missing.
+// firstID requires the error for removed events, and returns the position where the complete log begins.
 func (o outcome) firstID() uint64 {
 	o.of.t.Helper()
 	return decode[struct {

@@ -165,7 +165,7 @@ IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/o
 CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
 	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
 # The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/e2e/nemesis $(CONCURRENT)
+RACE = -race -overlay "$$(.ci/race-overlay)" -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/e2e/nemesis $(CONCURRENT)
 # By default, the detector maps new shadow memory for each large allocation, which doubles the page faults.
 RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 

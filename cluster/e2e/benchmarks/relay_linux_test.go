@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
@@ -76,6 +77,30 @@ func BenchmarkRelayDelay(b *testing.B) {
 	})
 }
 
+// A service commits one row at a time, in turns to the tables of the last release and to today's.
+func BenchmarkOutboxInsert(b *testing.B) {
+	const rows = 200
+	r := newRelayRig(b)
+	r.createTables(releases.Last.Build(b), "--table=earlier")
+	conn := r.connect()
+	took := make(map[string]time.Duration)
+	for b.Loop() {
+		for _, table := range []string{"earlier", "oncelog_outbox"} {
+			begun := time.Now()
+			for range rows {
+				require.NoError(b, conn.Exec(b.Context(), loneInsert(table)).Close())
+			}
+			took[table] += time.Since(begun)
+		}
+	}
+	b.ReportMetric(float64(b.N*rows)/took["oncelog_outbox"].Seconds(), "rows/s")
+	b.ReportMetric(took["earlier"].Seconds()/took["oncelog_outbox"].Seconds(), "of-earlier")
+}
+
+func loneInsert(table string) string {
+	return `INSERT INTO ` + table + ` (topic, payload) VALUES ('order', '{"note": "` + strings.Repeat("x", 189) + `"}')`
+}
+
 // smallPayload has 200 bytes as JSON.
 const smallPayload = `jsonb_build_object('customer', 'c' || 1000 + n % 9000, 'total', 10 + n % 90, 'note', left(repeat(md5(n::text), 5), 159))`
 
@@ -91,10 +116,14 @@ func newRelayRig(b *testing.B) *relayRig {
 	r := &relayRig{B: b, db: postgrestest.New(b), nodes: rig.Start(b, nodetest.Program(b), cluster.Options{Nodes: 1})}
 	r.log = r.nodes.Nodes()[0].Client()
 	r.db.Set("fsync", "on")
-	schema, err := exec.CommandContext(b.Context(), nodetest.Program(b), "relay", "schema").Output()
-	require.NoError(b, err)
-	r.db.Query(string(schema))
+	r.createTables(nodetest.Program(b))
 	return r
+}
+
+func (r *relayRig) createTables(program string, flags ...string) {
+	schema, err := exec.CommandContext(r.Context(), program, append([]string{"relay", "schema"}, flags...)...).Output()
+	require.NoError(r, err)
+	r.db.Query(string(schema))
 }
 
 func (r *relayRig) connect() *pgconn.PgConn {
@@ -161,7 +190,7 @@ func (r *relayRig) measureDelay() {
 			first := time.Now()
 			for i := range time.Duration(rows) {
 				time.Sleep(time.Until(first.Add(i * interval)))
-				if err := conn.Exec(r.Context(), `INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', '{"note": "`+strings.Repeat("x", 189)+`"}')`).Close(); err != nil {
+				if err := conn.Exec(r.Context(), loneInsert("oncelog_outbox")).Close(); err != nil {
 					return err
 				}
 			}

@@ -26,26 +26,32 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
-// bank is a database whose transactions change accounts, and insert an event for each new version of an account.
+// bank is a database whose transactions change accounts, and insert an event for each change.
 type bank struct {
 	*testing.T
 	database *postgrestest.Server
+	binary   string
 	// url is what the writers and the relays connect to.
 	url   string
 	nodes *cluster.Cluster
 	seed  uint64
+	// locksFirst keeps the writers from inserting an event before they have locked its account.
+	locksFirst bool
 }
 
-func newBank(t *testing.T, o cluster.Options) *bank {
-	b := &bank{T: t, database: postgrestest.New(t), nodes: rig.Start(t, nodetest.Program(t), o), seed: rig.Seed(t)}
+func newBank(t *testing.T, o cluster.Options) *bank { return newBankWith(t, nodetest.Program(t), o) }
+
+// newBankWith runs the commands with another program. The nodes are always this version.
+func newBankWith(t *testing.T, binary string, o cluster.Options) *bank {
+	b := &bank{T: t, binary: binary, database: postgrestest.New(t), nodes: rig.Start(t, nodetest.Program(t), o), seed: rig.Seed(t)}
 	b.url = b.database.URL("postgres")
 	b.database.Query(b.run("relay", "schema"))
-	b.database.Query(`CREATE TABLE account AS SELECT id, 0 AS version FROM generate_series(0, 19) AS id`)
+	b.database.Query(`CREATE TABLE account AS SELECT id, '{}'::int[] AS changes FROM generate_series(0, 19) AS id`)
 	return b
 }
 
 func (b *bank) command(args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(b.Context(), nodetest.Program(b), args...)
+	cmd := exec.CommandContext(b.Context(), b.binary, args...)
 	cmd.Env = append(launch.Environment(), "ONCELOG_TARGETS="+strings.Join(b.nodes.Targets(), ","))
 	if secret := rig.Spec(b.nodes.Nodes()[0]).Security.SecretFile; secret != "" {
 		cmd.Env = append(cmd.Env, "ONCELOG_CLUSTER_SECRET_FILE="+secret)
@@ -85,7 +91,8 @@ func (b *bank) startRelay(flags ...string) program {
 	return b.start(append([]string{"relay", "--from", b.url}, flags...)...)
 }
 
-// write runs concurrent transactions until stop is called. Some of them commit late, and some roll back.
+// write runs concurrent transactions until stop is called. Some of them commit late, some roll back, and some insert
+// their events before they lock the account.
 func (b *bank) write(writers int) (stop func()) {
 	ctx, cancel := context.WithCancel(b.Context())
 	var running sync.WaitGroup
@@ -99,7 +106,7 @@ func (b *bank) write(writers int) (stop func()) {
 				}
 				// A transaction isn't canceled, so none is left that could commit after stop.
 				for err == nil && sleep.For(ctx, 5*time.Millisecond) {
-					err = conn.Exec(b.Context(), randomTransaction(random)).Close()
+					err = conn.Exec(b.Context(), randomTransaction(random, b.locksFirst)).Close()
 				}
 				_ = conn.Close(b.Context())
 			}
@@ -113,18 +120,25 @@ func (b *bank) write(writers int) (stop func()) {
 	return stop
 }
 
-func randomTransaction(random *rand.Rand) string {
+func randomTransaction(random *rand.Rand, locksFirst bool) string {
 	end := "COMMIT"
 	if random.IntN(8) == 0 {
 		end = "ROLLBACK"
 	}
-	change := fmt.Sprintf(`WITH changed AS (UPDATE account SET version = version + 1 WHERE id = %d RETURNING *)
-		INSERT INTO oncelog_outbox (topic, payload) SELECT 'account', to_jsonb(changed) || '{"end": "%s"}' FROM changed;`, random.IntN(20), end)
-	sql := "BEGIN;" + strings.Repeat(change, 1+random.IntN(3))
-	if random.IntN(10) == 0 {
-		sql += fmt.Sprintf("SELECT pg_sleep(%f);", random.Float64()/4)
+	account := random.IntN(20)
+	var inserts, updates, pause string
+	for range 1 + random.IntN(3) {
+		change := random.Int32()
+		inserts += fmt.Sprintf(`INSERT INTO oncelog_outbox (topic, payload) VALUES ('account', '{"id": %d, "change": %d, "end": "%s"}');`, account, change, end)
+		updates += fmt.Sprintf(`UPDATE account SET changes = changes || %d WHERE id = %d;`, change, account)
 	}
-	return sql + end
+	if random.IntN(10) == 0 {
+		pause = fmt.Sprintf("SELECT pg_sleep(%f);", random.Float64()/4)
+	}
+	if locksFirst || random.IntN(2) == 0 {
+		return "BEGIN;" + updates + inserts + pause + end
+	}
+	return "BEGIN;" + inserts + pause + updates + end
 }
 
 // awaitMore waits until the relays have sent more rows.
@@ -136,11 +150,11 @@ func (b *bank) awaitMore(rows int) {
 
 func (b *bank) awaitEmpty() {
 	b.Helper()
-	b.database.Await("0", `SELECT (SELECT count(*) FROM oncelog_outbox) + (SELECT count(*) FROM oncelog_outbox_sent WHERE position IS NULL)`)
+	b.database.Await("0", `SELECT (SELECT count(*) FROM oncelog_outbox) + (SELECT count(*) FROM oncelog_outbox_sent WHERE lost < 0)`)
 }
 
-// versions waits until the relays have caught up with the log, and returns each account's versions in the log's order.
-func (b *bank) versions() map[int][]int {
+// logged waits until the relays have caught up with the log, and returns each account's changes in the log's order.
+func (b *bank) logged() map[int][]int {
 	b.Helper()
 	log, err := b.nodes.Client()
 	require.NoError(b, err)
@@ -149,24 +163,22 @@ func (b *bank) versions() map[int][]int {
 	require.NoError(b, err)
 	b.database.Await(totals.Log, `SELECT log FROM oncelog_outbox_state`)
 	b.awaitEmpty()
-	versions := make(map[int][]int)
+	changes := make(map[int][]int)
 	for e, err := range log.Events(b.Context(), oncelog.Query{}, oncelog.Linearizable) {
 		require.NoError(b, err)
 		var change struct {
-			ID, Version int
-			End         string
+			ID, Change int
+			End        string
 		}
 		require.NoError(b, json.Unmarshal(e.Payload, &change))
 		require.Equal(b, "COMMIT", change.End)
-		versions[change.ID] = append(versions[change.ID], change.Version)
+		changes[change.ID] = append(changes[change.ID], change.Change)
 	}
-	return versions
+	return changes
 }
 
-// committed returns the versions that each account has had.
-func (b *bank) committed() map[int][]int {
-	versions := make(map[int][]int)
-	require.NoError(b, json.Unmarshal([]byte(b.database.Query(`SELECT json_object_agg(id, ARRAY (SELECT generate_series(1, version)))
-		FROM account WHERE version > 0`)), &versions))
-	return versions
+// committed returns each account's changes in the order of their commits.
+func (b *bank) committed() (changes map[int][]int) {
+	require.NoError(b, json.Unmarshal([]byte(b.database.Query(`SELECT json_object_agg(id, changes) FROM account WHERE changes <> '{}'`)), &changes))
+	return changes
 }

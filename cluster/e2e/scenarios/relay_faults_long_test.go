@@ -36,17 +36,17 @@ func TestTheLogHasExactlyTheCommittedRows(t *testing.T) {
 			b := newBank(t, cluster.Options{})
 			prepare(b)
 			second := postgrestest.New(t)
-			second.Query(`CREATE TABLE applied (n serial, account int, version int)`)
+			second.Query(`CREATE TABLE applied (n serial, account int, change int)`)
 			b.start("consume", "copy", "--key=/payload/id", "--lease=2s", "--timeout=2m", "--to", second.URL("postgres"),
-				"--sql", `INSERT INTO applied (account, version) VALUES ((@payload->>'id')::int, (@payload->>'version')::int)`)
+				"--sql", `INSERT INTO applied (account, change) VALUES ((@payload->>'id')::int, (@payload->>'change')::int)`)
 
 			stop := b.write(5)
 			b.breakEverything(rig.NumberFromEnv(t, "ONCELOG_RELAY_ROUNDS", 1))
 			stop()
-			require.Equal(t, b.committed(), b.versions())
-			second.Await(b.database.Query(`SELECT id, ARRAY (SELECT generate_series(1, version)) FROM account WHERE version > 0 ORDER BY id`),
-				`SELECT account, array_agg(version ORDER BY n) FROM applied GROUP BY account ORDER BY account`)
-			t.Logf("%s rows", b.database.Query(`SELECT sum(version) FROM account`))
+			require.Equal(t, b.committed(), b.logged())
+			second.Await(b.database.Query(`SELECT id, changes FROM account WHERE changes <> '{}' ORDER BY id`),
+				`SELECT account, array_agg(change ORDER BY n) FROM applied GROUP BY account ORDER BY account`)
+			t.Logf("%s rows", b.database.Query(`SELECT sum(cardinality(changes)) FROM account`))
 		})
 	}
 }

@@ -55,13 +55,14 @@ func TestARelayResendsWhatTheClusterLoses(t *testing.T) {
 				}
 				stop()
 
-				versions := b.versions()
+				committed, logged := b.committed(), b.logged()
 				if state == "frozen" { // One batch may have overtaken the lost rows.
-					for _, v := range versions {
-						slices.Sort(v)
+					for account := range committed {
+						slices.Sort(committed[account])
+						slices.Sort(logged[account])
 					}
 				}
-				require.Equal(t, b.committed(), versions)
+				require.Equal(t, committed, logged)
 			})
 		}
 	}

@@ -169,6 +169,28 @@ func (s *Server) Promote() {
 	s.Await("f", "SELECT CASE WHEN pg_is_in_recovery() THEN pg_promote(false) ELSE false END")
 }
 
+// Dump returns the output of pg_dump.
+func (s *Server) Dump(flags ...string) []byte {
+	s.t.Helper()
+	return s.Pipe(nil, "pg_dump", flags...)
+}
+
+// Pipe runs a client such as psql or pg_restore as the superuser, and returns its output.
+func (s *Server) Pipe(input []byte, program string, flags ...string) []byte {
+	s.t.Helper()
+	return s.runWith(input, filepath.Join(programs(s.t), program), append([]string{"-d", s.Database}, flags...)...)
+}
+
+// Restart ends the server as a crash does, and starts it with more settings, such as "wal_level = logical".
+func (s *Server) Restart(settings ...string) {
+	s.t.Helper()
+	for _, setting := range settings {
+		s.Query("ALTER SYSTEM SET " + setting)
+	}
+	s.Kill()
+	s.Start()
+}
+
 // Psql returns the path of psql.
 func Psql(t testing.TB) string { return filepath.Join(programs(t), "psql") }
 

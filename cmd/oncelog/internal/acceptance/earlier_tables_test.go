@@ -17,6 +17,15 @@ func TestAnEarlierOutboxSendsItsWaitingRowsOnce(t *testing.T) {
 	db := &outboxDB{postgrestest.New(t), t}
 	db.Query(f.read("outbox.sql"))
 	n := f.serve(f.path("n1"))
+
+	before := db.Query(`TABLE oncelog_outbox`)
+	for _, args := range [][]string{{"relay", db.from(), "--new-log", "--targets=" + n.url}, {"relay", "status", db.from()}} {
+		refused := do(t, "", args...)
+		require.Equal(t, cli.ExitFailed, refused.status)
+		require.Regexp(t, `the tables of oncelog 0.13.0; as their owner, run the SQL from:\n  oncelog relay schema --upgrade\n`, refused.err)
+	}
+	require.Equal(t, before, db.Query(`TABLE oncelog_outbox`))
+	db.Query(good(t, "", "relay", "schema", "--upgrade"))
 	require.Regexp(t, `\n3 +.* 1\n\nrow 4, topic "order", event_id "aside"`, do(t, "", "relay", "status", db.from()).out)
 
 	relay := db.relay(n.url, "--keep=36500d") // so that the rows that were sent earlier don't expire
@@ -24,8 +33,7 @@ func TestAnEarlierOutboxSendsItsWaitingRowsOnce(t *testing.T) {
 	db.insert(7, 7)
 	db.awaitSent()
 	require.Equal(t, cli.ExitGood, relay.end())
-	require.Equal(t, "1 1 1\n2 2 2\n3 3 3\n5 4 4\n6 5 5\n7 6 6\n8 7 7",
-		db.Query(`SELECT id, event_id, position FROM oncelog_outbox_sent ORDER BY sent_id`))
+	require.Equal(t, "1 1\n2 2\n3 3\n4 4\n5 5\n6 6\n7 7", db.Query(`SELECT event_id, position FROM oncelog_outbox_sent ORDER BY position`))
 	require.Equal(t, "aside", db.Query(`SELECT event_id FROM oncelog_outbox`))
 	require.Equal(t, "7", db.Query(`SELECT position FROM oncelog_outbox_state`))
 	require.Equal(t, []string{"1", "2", "3", "4", "5", "6", "7"}, captured(t, `"event_id":"(.*?)"`, n.events()))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -50,22 +51,51 @@ func TestARelayIsAGoodGuest(t *testing.T) {
 	require.Equal(t, before, db.Query(session))
 }
 
-func TestARelayNamesAnOldTransaction(t *testing.T) {
+func TestAnIdleRelaySendsFewStatements(t *testing.T) {
 	t.Parallel()
 	db := newOutboxDB(t)
+	db.Restart("shared_preload_libraries = pg_stat_statements")
+	db.Query(`CREATE EXTENSION pg_stat_statements`)
 	url, _ := startNode(t)
-	dump := db.session("pg_dump", `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
-	// Enough deleted rows would take too long to insert, so a function that the query calls is slow instead.
-	db.Query(`CREATE FUNCTION public.octet_length(text) RETURNS int LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.03)';
-		ALTER ROLE postgres SET search_path = public, pg_catalog`)
-	relay := db.relay(url)
-	n := 0
-	testenv.Eventually(t, func() bool {
-		n++
-		db.insert(2*n, 2*n+1)
-		db.awaitSent()
-		return strings.Contains(relay.err.String(), fmt.Sprintf("an old transaction of process %d (user postgres, application pg_dump)", dump.PID()))
-	}, time.Minute, pollInterval)
+	db.relay(url)
+	db.insert(1, 1)
+	db.awaitSent()
+	time.Sleep(11 * time.Second) // The relay then counts as idle.
+
+	begun := time.Now()
+	db.Query(`SELECT pg_stat_statements_reset()`)
+	time.Sleep(9 * time.Second)
+	count, err := strconv.ParseFloat(db.Query(`SELECT sum(calls) FROM pg_stat_statements WHERE query NOT LIKE '%pg_stat%'`), 64)
+	require.NoError(t, err)
+	const oneCheck = 4 // A check of the log can fall on each end of that time.
+	require.LessOrEqual(t, count, 5*time.Since(begun).Seconds()+oneCheck)
+}
+
+func TestARelayNamesAnOldTransaction(t *testing.T) {
+	t.Parallel()
+	// Enough deleted rows would take too long to insert, so a function that the poll calls is slow instead.
+	for state, function := range map[string]string{
+		"busy": `octet_length(text) RETURNS int LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.01)'`,
+		"idle": `row_security_active(text) RETURNS boolean LANGUAGE sql AS 'SELECT false FROM pg_sleep(0.06)'`,
+	} {
+		t.Run(state, func(t *testing.T) {
+			t.Parallel()
+			db := newOutboxDB(t)
+			url, _ := startNode(t)
+			dump := db.session("pg_dump", `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
+			db.Query(`CREATE FUNCTION public.` + function + `; ALTER ROLE postgres SET search_path = public, pg_catalog`)
+			relay := db.relay(url)
+			n := 0
+			testenv.Eventually(t, func() bool {
+				if state == "busy" {
+					n++
+					db.insert(2*n, 2*n+1)
+					db.awaitSent()
+				}
+				return strings.Contains(relay.err.String(), fmt.Sprintf("an old transaction of process %d (user postgres, application pg_dump)", dump.PID()))
+			}, time.Minute, pollInterval)
+		})
+	}
 }
 
 func TestARelayContinuesWithoutAFrozenRelaysLock(t *testing.T) {
@@ -113,13 +143,13 @@ func TestABacklogMovesWithTheStatisticsOfAnEmptyOutbox(t *testing.T) {
 	require.Equal(t, "t", db.Query(`SELECT last_value BETWEEN 1000 AND 10000 FROM comparisons`))
 }
 
-// If the sent rows' statistics say the same, the planner must not search another index for each primary key.
+// If the sent rows' statistics say the same, the planner must not search an index for each row.
 func TestSentRowsExpireWithTheStatisticsOfAnEmptyTable(t *testing.T) {
 	t.Parallel()
 	db := newOutboxDB(t)
 	url, _ := startNode(t)
 	const fill = `INSERT INTO oncelog_outbox_sent (id, topic, event_id, "timestamp", source, payload, position, sent_at)
-		SELECT n, 'order', n, now(), 'shop', '{}', 1, now() - interval '2 days' FROM generate_series(1, %d) AS n`
+		SELECT n, 'order', n, now(), 'shop', '{}', 1, now() - interval '9 days' FROM generate_series(1, %d) AS n`
 	db.relay(url)
 	db.insert(1, 1)
 	db.awaitSent()
@@ -130,7 +160,7 @@ func TestSentRowsExpireWithTheStatisticsOfAnEmptyTable(t *testing.T) {
 	db.Await("0", `SELECT count(*) FROM oncelog_outbox_sent`)
 	// The statistics follow with a delay.
 	db.Await("t", `SELECT n_tup_del >= 32000 FROM pg_stat_user_tables WHERE relname = 'oncelog_outbox_sent'`)
-	require.Equal(t, "t", db.Query(`SELECT sum(idx_scan) < 10000 FROM pg_stat_user_indexes WHERE indexrelname LIKE 'oncelog_outbox_sent_position%'`))
+	require.Equal(t, "t", db.Query(`SELECT sum(idx_scan) < 10000 FROM pg_stat_user_indexes WHERE relname = 'oncelog_outbox_sent'`))
 }
 
 func TestARelayGivesWayToTheUsersTransactions(t *testing.T) {

@@ -33,16 +33,23 @@ func guideBlock(t *testing.T, language, text string, replacements ...string) str
 	return ""
 }
 
+// pythonWith returns Debian's Python, whichever one comes first on PATH, because the modules belong to it.
+func pythonWith(t *testing.T, modules ...string) string {
+	const python = "/usr/bin/python3"
+	for _, module := range modules {
+		if exec.CommandContext(t.Context(), python, "-c", "import "+module).Run() != nil {
+			missing := "this test needs a module: apt-get install python3-" + module
+			require.Empty(t, os.Getenv("CI"), missing)
+			t.Skip(missing)
+		}
+	}
+	return python
+}
+
 // The guide's commands run as they are, with the roles and the unit's command of its section about production.
 func TestTheGuideToTheOutbox(t *testing.T) {
 	t.Parallel()
-	// Debian's modules belong to this Python, whichever one comes first on PATH.
-	const python = "/usr/bin/python3"
-	if exec.CommandContext(t.Context(), python, "-c", "import psycopg").Run() != nil {
-		const missing = "no psycopg here, which this test needs: apt-get install python3-psycopg"
-		require.Empty(t, os.Getenv("CI"), missing)
-		t.Skip(missing)
-	}
+	python := pythonWith(t, "psycopg")
 	server, dir := postgrestest.New(t), t.TempDir()
 	for _, sql := range []string{"CREATE DATABASE shop", "CREATE DATABASE reports", "CREATE USER app", "CREATE USER relay"} {
 		server.Query(sql)

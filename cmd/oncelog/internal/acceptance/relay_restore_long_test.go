@@ -55,11 +55,7 @@ func (r *restorable) requireLog(url, want string) {
 	require.NoError(t, err)
 	r.Await(status.ID, `SELECT log FROM oncelog_outbox_state`)
 	r.awaitSent()
-	var ids []string
-	for _, e := range allEvents(t, log) {
-		ids = append(ids, e.EventID)
-	}
-	require.Equal(t, want, strings.Join(ids, " "))
+	require.Equal(t, want, eventIDs(t, log))
 }
 
 func TestAWaitingBatchDoesNotOvertakeTheLostRows(t *testing.T) {
@@ -76,6 +72,44 @@ func TestAWaitingBatchDoesNotOvertakeTheLostRows(t *testing.T) {
 	r.insert(7, 8)
 	r.requireLog(restored, "1 2 3 4 5 6 7 8")
 	relay.err.Find(t, `the log was restored or recovered, and is now \S+; resending the rows from after position 3\n(.*\n)*finished resending`)
+}
+
+// A pending request has reached the old log, while the next batch is already read.
+func TestABacklogDoesNotOvertakeItsOwnLostBatch(t *testing.T) {
+	t.Parallel()
+	r, _ := newRestorable(t)
+	restored := r.restore()
+	stored, release := r.holdResponse()
+	r.insert(4, 35_000)
+	<-stored
+	r.point(restored)
+	release()
+	r.requireLog(restored, numbers(35_000))
+}
+
+func TestLostRowsAreResentInTheOrderOfTheLog(t *testing.T) {
+	t.Parallel()
+	r, _ := newRestorable(t)
+	good(t, "", "publish", "--topic=order", "--event-id=direct", "{}", "--timeout=1m", "--targets="+r.original)
+	r.insert(4, 5)
+	r.awaitSent()
+	r.Query(`INSERT INTO oncelog_outbox (topic, event_id, payload) VALUES ('order', 'direct', '{}')`)
+	r.awaitSent()
+	restored := r.restore()
+	r.point(restored)
+	r.requireLog(restored, "1 2 3 direct 4 5")
+}
+
+func TestABackupOfLastWeekLosesNoRow(t *testing.T) {
+	t.Parallel()
+	r, _ := newRestorable(t)
+	r.insert(4, 5)
+	r.awaitSent()
+	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '1 day' * CASE position WHEN 1 THEN 8.01 ELSE 7.9 END`)
+	r.Await("0", `SELECT count(*) FROM oncelog_outbox_sent WHERE position = 1`)
+	restored := r.restore()
+	r.point(restored)
+	r.requireLog(restored, "1 2 3 4 5")
 }
 
 // One relay gets its receipts from the old log after another has switched to the restored log.
@@ -109,7 +143,7 @@ func TestARelayDoesNotGuessAboutAnotherLog(t *testing.T) {
 	r.requireLog(restored, "1 2 3 4 5 6 7")
 
 	// The restore is called off. The old log still has the event of the row that expires.
-	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '25 hours' WHERE position = 1`)
+	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '9 days' WHERE position = 1`)
 	r.Await("2", `SELECT min(position) FROM oncelog_outbox_sent`)
 	r.point(r.original)
 	r.insert(8, 8)
@@ -133,14 +167,16 @@ func TestLostRowsThatCannotBeResent(t *testing.T) {
 	r, relay := newRestorable(t)
 	r.insert(4, 9)
 	r.awaitSent()
-	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '25 hours' WHERE position <= 5`)
+	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '9 days' WHERE position <= 5`)
 	r.Await("6", `SELECT min(position) FROM oncelog_outbox_sent`)
-	r.Query(`UPDATE oncelog_outbox_sent SET payload = '{"customer": "acme"}' WHERE position = 8`)
+	// PostgreSQL can't look into these payloads without help.
+	r.Query(`UPDATE oncelog_outbox_sent SET payload = '{"note": "\u0000 \ud800 \ud83d\ude00 \\u0000", "customer": "acme"}' WHERE position = 8`)
+	r.Query(`UPDATE oncelog_outbox_sent SET payload = '{"customer": "other\u0000"}' WHERE position = 9`)
 	r.Query(guideBlock(t, "sql", "DELETE FROM"))
 	require.Equal(t, cli.ExitGood, relay.end())
 
 	// The other rows are due too, but the relay must check the log before it deletes them.
-	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '25 hours'`)
+	r.Query(`UPDATE oncelog_outbox_sent SET sent_at = now() - interval '9 days'`)
 	restored := r.restore()
 	good(t, "", "publish", "--topic=order", "--event-id=7", `{"n":"other"}`, "--targets="+restored)
 	relay = r.relay(restored)
@@ -160,7 +196,7 @@ func TestARestoreDuringAResend(t *testing.T) {
 	paused := make(chan struct{})
 	pause := sync.OnceFunc(func() { close(paused) })
 	r.handle(func(w http.ResponseWriter, request *http.Request, next http.Handler) {
-		if r.Query(`SELECT count(position) > 3 FROM oncelog_outbox_sent`) == "t" {
+		if r.Query(`SELECT count(*) > 3 FROM oncelog_outbox_sent WHERE lost = 0`) == "t" {
 			pause()
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
@@ -176,7 +212,7 @@ func TestARestoreDuringAResend(t *testing.T) {
 	second := r.restore()
 	r.point(second)
 	r.passAll()
-	r.requireLog(second, r.Query(`SELECT string_agg(n::text, ' ') FROM generate_series(1, 25001) AS n`))
+	r.requireLog(second, numbers(rows+1))
 }
 
 func TestRetentionDoesNotDisturbARelay(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
@@ -19,7 +18,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
-	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/security"
 )
 
@@ -59,9 +57,13 @@ func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
 		{"past", "'order'", "'-infinity'", "'{}'", "invalid: timestamp is infinite"},
 		{"year", "'order'", "'0001-01-01'", "'{}'", "invalid: timestamp is in the year 1; only 1678 to 2261 are kept; correct the row"},
 		{"control", `E'or\nder'`, "now()", "'{}'", "invalid: topic has the control character U+000A at byte 2; correct the row"},
+		{"empty", "''", "now()", "'{}'", "invalid: topic must not be empty"},
+		{"long", "repeat('x', 20000000)", "now()", "'{}'", "invalid: topic has more than 255 bytes"},
+		{"twice", "'order'", "now()", `'{"a": 1, "a": 2}'`, "invalid: payload"},
+		{"half", "'order'", "now()", `'{"a": "\ud800"}'`, "invalid: payload"},
 		{"deep", "'order'", "now()", `(repeat('{"a":', 70) || '1' || repeat('}', 70))::jsonb`, "invalid: payload"},
 		{"large", "'order'", "now()", fmt.Sprintf(zeros, "aaa", oncelog.MaxPayloadBytes/2-4), "too_large: payload has 1,572,861 bytes, but at most 1,048,576 are allowed, not counting white space; shorten it"},
-		{"huge", "'order'", "now()", `jsonb_build_object('a', repeat('x', 20000000))`, "too_large: payload has 20,000,009 bytes"},
+		{"huge", "'order'", "now()", `jsonb_build_object('a', repeat('x', 34000000))`, "too_large: payload has 34,000,009 bytes"},
 		{"schema", "'typed'", "now()", "'{}'", "invalid: payload"},
 		{"free", "'typed'", "now()", `'{"total": "2,50"}'`, "invalid: payload can't be counted by the meter wallet"},
 		{"topics", "'fourth'", "now()", "'{}'", "invalid: topic would be topic 4; 3 are allowed (--max-topics): put what differs into event_id or payload"},
@@ -81,11 +83,11 @@ func TestEachKindOfBadRowIsSetAsideWithItsRemedy(t *testing.T) {
 		require.True(t, strings.HasSuffix(reason, ", and then set error to NULL"), reason)
 	}
 	const order = `SELECT string_agg(event_id, ' ' ORDER BY position) FROM oncelog_outbox_sent`
-	require.Equal(t, "0 1 2 3 4 5 6 7 8 9 10 11 fits", db.Query(order))
-	require.Contains(t, do(t, "", "relay", "status", db.from()).out, "To see 2 more rows")
+	require.Equal(t, "0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 fits", db.Query(order))
+	require.Contains(t, do(t, "", "relay", "status", db.from()).out, "To see 6 more rows")
 
 	db.Query(guideBlock(t, "sql", "UPDATE oncelog_outbox", "id = 3", "event_id = 'schema'"))
-	db.Await("0 1 2 3 4 5 6 7 8 9 10 11 fits schema", order)
+	db.Await("0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 fits schema", order)
 }
 
 func TestARowThatIsTooOldWarnsOfCountingTwice(t *testing.T) {
@@ -160,11 +162,11 @@ func TestARelayWaitsForItsRights(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(token, []byte("oncelog_token_"+strings.Repeat("A", 43)), 0o600))
 	relay := db.relay(target, "--from="+db.URL("locked:secret"), "--token-file="+token)
-	db.Query(relay.err.Find(t, `waiting for the database: permission denied for table oncelog_outbox_state; run: (.*)\n`))
+	db.Query(relay.err.Find(t, `waiting for the database: permission denied for table oncelog_outbox\w*; run: (.*)\n`))
 	relay.err.Find(t, `waiting for the cluster: .*give --token-file a token that can publish and read`)
 	replaceToken("--can publish,read --topic order")
-	relay.err.Find(t, `waiting for the cluster: row 4 blocks the outbox, because its topic "payment" is forbidden`)
-	require.Equal(t, "4\n5\n6", db.Query(`SELECT id FROM oncelog_outbox ORDER BY id`))
+	relay.err.Find(t, `waiting for the cluster: row `+db.Query(`SELECT id FROM oncelog_outbox WHERE topic = 'payment'`)+` blocks the outbox, because its topic "payment" is forbidden`)
+	require.Equal(t, "payment\norder\norder", db.Query(`SELECT topic FROM oncelog_outbox ORDER BY id`))
 	db.requireNoErrors()
 	replaceToken("--can publish,read")
 	db.awaitSent()
@@ -205,6 +207,8 @@ func TestATablesNameIsNeverReadAsSQL(t *testing.T) {
 		`x"; DROP TABLE victim; --`:  `"x""; DROP TABLE victim; --"`,
 		"y'\nDROP TABLE victim; $1":  "\"y'\nDROP TABLE victim; $1\"",
 		`"my schema"."a.b {sent}%s"`: `"my schema"."a.b {sent}%s"`,
+		`z$$; DROP TABLE victim; \`:  `"z$$; DROP TABLE victim; \"`,
+		`$upgrade$ {'sent'} %I :a`:   `"$upgrade$ {'sent'} %I :a"`,
 		`public.Select`:              `"select"`,
 	}
 	for flag, quoted := range names {
@@ -212,41 +216,65 @@ func TestATablesNameIsNeverReadAsSQL(t *testing.T) {
 		require.Equal(t, cli.ExitFailed, missing.status)
 		require.Regexp(t, `(?s)the database postgres has no table .*\n  oncelog relay schema --table `, missing.err)
 		db.Query(good(t, "", "relay", "schema", "--table", flag))
+		db.Query(good(t, "", "relay", "schema", "--upgrade", "--table", flag)) // It has nothing to do.
 		db.Query(`INSERT INTO ` + quoted + ` (topic, payload) VALUES ('order', '{}')`)
+		db.Query(`INSERT INTO ` + quoted + ` (topic, payload) VALUES ('order', '{}'); UPDATE ` + quoted + ` SET source = 'changed'`)
+		require.Equal(t, "1\n3", db.Query(`SELECT id FROM `+quoted+` ORDER BY id`))
 		relay := db.relay(url, "--table", flag)
 		db.Await("0", `SELECT count(*) FROM `+quoted)
 		good(t, "", "relay", "status", db.from(), "--table", flag)
 		require.Equal(t, cli.ExitGood, relay.end())
 	}
-	require.Len(t, allEvents(t, log), len(names))
+	require.Len(t, allEvents(t, log), 2*len(names))
 	db.Query(`TABLE victim`)
 
-	db.Query(`UPDATE select_state SET version = 2`)
-	require.Contains(t, do(t, "", "relay", db.from(), "--table=select").err, "have version 2, but this oncelog only knows version 1")
+	db.Query(`UPDATE select_state SET version = 3`)
+	require.Contains(t, do(t, "", "relay", db.from(), "--table=select").err, "have version 3, but this oncelog only knows version 2")
 	db.Query(`DROP TABLE select_sent`)
 	require.Contains(t, do(t, "", "relay", "status", db.from(), "--table=select").err, "has no table public.select_sent")
 }
 
+func TestAPayloadArrivesAsItWasWritten(t *testing.T) {
+	t.Parallel()
+	url, log := startNode(t)
+	for topic, payload := range map[string]string{
+		"zero":     `{"note":"a\u0000b"}`,
+		"spelling": `{"$type":"a","id":1E+30,"e":"\u00e9","a":-0.0}`,
+	} {
+		t.Run(topic, func(t *testing.T) {
+			db := newOutboxDB(t)
+			db.Query(`INSERT INTO oncelog_outbox (topic, payload) VALUES ('` + topic + `', '` + payload + `')`)
+			db.relay(url)
+			db.awaitSent()
+			events := allEvents(t, log)
+			require.Equal(t, payload, string(events[len(events)-1].Payload))
+		})
+	}
+}
+
 func TestARelayReadsOtherEncodings(t *testing.T) {
 	t.Parallel()
-	server := postgrestest.New(t)
-	url, log := startNode(t)
-	for _, encoding := range []string{"LATIN1", "SQL_ASCII"} {
-		server.Query(`CREATE DATABASE "` + encoding + `" ENCODING '` + encoding + `' TEMPLATE template0`)
-		db := &outboxDB{&postgrestest.Server{Database: server.Database + " dbname=" + encoding}, t}
-		conn := db.session("app", good(t, "", "relay", "schema")+
-			`INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', jsonb_build_object('a', E'\xe9')), ('order', '{}')`)
-		relay := startCommand(t, "relay", "--targets="+url, "--from=postgres://postgres@/"+encoding+"?host="+server.Host())
-		testenv.Eventually(t, func() bool {
-			return len(conn.ExecParams(t.Context(), `SELECT FROM oncelog_outbox WHERE error IS NULL`, nil, nil, nil, nil).Read().Rows) == 0
-		}, time.Minute, pollInterval)
-		if encoding == "SQL_ASCII" {
-			relay.err.Find(t, `row 1 is set aside: invalid: .*UTF-8`)
-		}
+	for encoding, bytes := range map[string]struct{ good, bad string }{"WIN1252": {`e9`, `81`}, "SQL_ASCII": {`c3a9`, `e9`}} {
+		t.Run(encoding, func(t *testing.T) {
+			t.Parallel()
+			server := postgrestest.New(t)
+			url, log := startNode(t)
+			server.Query(`CREATE DATABASE shop ENCODING '` + encoding + `' TEMPLATE template0`)
+			server.Database += " dbname=shop"
+			db, from := &outboxDB{server, t}, "--from=postgres://postgres@/shop?host="+server.Host()
+			db.Query(good(t, "", "relay", "schema"))
+			text := func(hex string) string { return `convert_from('\x` + hex + `', '` + encoding + `')` }
+			db.Query(fmt.Sprintf(`INSERT INTO oncelog_outbox (topic, event_id, source, payload) VALUES
+				('order', '1', 'shop', ('{"a":"' || %[2]s || '"}')::json), (%[2]s, '2', 'shop', '{}'), ('order', %[2]s, 'shop', '{}'),
+				('order', '4', %[2]s, '{}'), ('order', %[1]s, 'shop', ('{"a":"' || %[1]s || '"}')::json)`, text(bytes.good), text(bytes.bad)))
+			relay := db.relay(url, from)
+			relay.err.Find(t, `(?:row \d+ is set aside: invalid: a character has no equivalent in UTF-8; correct the row.*\n){4}`)
+			db.awaitSent()
+			require.Equal(t, "é", eventIDs(t, log))
+			require.JSONEq(t, `{"a":"é"}`, string(allEvents(t, log)[0].Payload))
+			require.Regexp(t, `\n0 +- +4\n`, do(t, "", "relay", "status", from).out)
+		})
 	}
-	events := allEvents(t, log)
-	require.Len(t, events, 3)
-	require.JSONEq(t, `{"a":"é"}`, string(events[0].Payload))
 }
 
 func TestRepeatedIDsAndPositionsNeverBlockAMove(t *testing.T) {
@@ -260,7 +288,7 @@ func TestRepeatedIDsAndPositionsNeverBlockAMove(t *testing.T) {
 	db.Query(`TRUNCATE oncelog_outbox RESTART IDENTITY`)
 	db.insert(2, 3)
 	db.awaitSent()
-	require.Equal(t, "1 1\n2 2\n1 2\n2 3", db.Query(`SELECT id, position FROM oncelog_outbox_sent ORDER BY sent_id`))
+	require.Equal(t, "1 1\n1 2\n3 2\n3 3", db.Query(`SELECT id, position FROM oncelog_outbox_sent ORDER BY position, id`))
 
 	// A row that changes during its request isn't the event that was stored, so it must not count as sent.
 	stored, release := proxy.holdResponse()
@@ -288,5 +316,5 @@ func TestManyBadRowsCostFewBytesAndLines(t *testing.T) {
 	relay := db.relay(proxy.URL)
 	db.awaitSent()
 	require.Less(t, sent.Load(), int64(5*rows*rowBytes))
-	relay.err.Find(t, `row 10 is set aside.*\nmore rows are set aside`)
+	relay.err.Find(t, `(?:row \d+ is set aside.*\n){10}more rows are set aside`)
 }

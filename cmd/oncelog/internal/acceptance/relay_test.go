@@ -46,7 +46,7 @@ func (db *outboxDB) insert(first, last int) {
 // awaitSent waits until no row waits to be sent or resent.
 func (db *outboxDB) awaitSent() {
 	db.t.Helper()
-	db.Await("0", `SELECT (SELECT count(*) FROM oncelog_outbox WHERE error IS NULL) + (SELECT count(*) FROM oncelog_outbox_sent WHERE position IS NULL)`)
+	db.Await("0", `SELECT (SELECT count(*) FROM oncelog_outbox WHERE error IS NULL) + (SELECT count(*) FROM oncelog_outbox_sent WHERE lost < 0)`)
 }
 
 func allEvents(t *testing.T, log *client.Client) (all []oncelog.Record) {
@@ -56,6 +56,16 @@ func allEvents(t *testing.T, log *client.Client) (all []oncelog.Record) {
 		all = append(all, r)
 	}
 	return all
+}
+
+// eventIDs returns the event_ids of a log, with spaces between them.
+func eventIDs(t *testing.T, log *client.Client) string {
+	t.Helper()
+	var ids []string
+	for _, e := range allEvents(t, log) {
+		ids = append(ids, e.EventID)
+	}
+	return strings.Join(ids, " ")
 }
 
 func TestARelayPublishesTheCommittedRowsUnchanged(t *testing.T) {
@@ -72,7 +82,7 @@ func TestARelayPublishesTheCommittedRowsUnchanged(t *testing.T) {
 	require.Regexp(t, `^waiting +oldest +errors\n4 +\d+s +0\n$`, good(t, "", "relay", "status", db.from()))
 
 	relay := db.relay(url, "--metrics-addr=127.0.0.1:0")
-	relay.err.Find(t, `row 5 is set aside: invalid: timestamp is infinite`)
+	relay.err.Find(t, `row \d+ is set aside: invalid: timestamp is infinite`)
 	db.awaitSent()
 	events := allEvents(t, log)
 	require.Len(t, events, 3)
@@ -80,11 +90,11 @@ func TestARelayPublishesTheCommittedRowsUnchanged(t *testing.T) {
 	require.Equal(t, `größe|a "1", \|1969-12-31 23:59:58.000001 +0000 UTC|till`, fmt.Sprint(first.Topic, "|", first.EventID, "|", first.Timestamp, "|", first.Source))
 	require.Equal(t, `{"a":123456789012345678901234567890.12345678901234567890,"b":"<é> 😀 \" , \n","c":[1.10,{}]}`, string(first.Payload)) //nolint:testifylint // The bytes matter.
 	require.Regexp(t, `^[0-9a-f-]{36} postgres$`, events[1].EventID+" "+events[1].Source)
-	require.Equal(t, "2 1\n3 2\n4 3", db.Query(`SELECT id, position FROM oncelog_outbox_sent ORDER BY sent_id`))
+	require.Equal(t, "1\n2\n3", db.Query(`SELECT position FROM oncelog_outbox_sent ORDER BY id`))
 
 	status := do(t, "", "relay", "status", db.from())
 	require.Equal(t, cli.ExitFailed, status.status)
-	require.Regexp(t, `\n0 +- +1\n\nrow 5, topic "order", event_id "\S+"\ninvalid: timestamp is infinite; give the row`, status.out)
+	require.Regexp(t, `\n0 +- +1\n\nrow `+db.Query(`SELECT id FROM oncelog_outbox`)+`, topic "order", event_id "\S+"\ninvalid: timestamp is infinite; give the row`, status.out)
 
 	res, err := http.Get(relay.err.Find(t, `serving metrics at (\S+)`))
 	require.NoError(t, err)

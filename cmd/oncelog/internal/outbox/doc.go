@@ -1,5 +1,5 @@
 // Package outbox reads and changes the tables of "oncelog relay" in the user's PostgreSQL database.
-// schema.sql describes them. The package knows nothing about the cluster.
+// schema.sql and functions.sql describe them. The package knows nothing about the cluster.
 //
 // Invariants:
 //   - Each committed row is either waiting or sent, until it expires.
@@ -8,5 +8,5 @@
 //   - A change is sent together with its COMMIT, so a frozen relay holds no lock on a row.
 //   - Any commit may be lost. The tables then return to an earlier state, and the relay sends duplicates.
 //   - Nothing outlives a transaction: no setting, lock or named statement.
-//   - Values are parameters, and names of tables are quoted.
+//   - Values are parameters, and names are quoted.
 package outbox

@@ -13,50 +13,75 @@ import (
 
 // Row is a row that waits to be sent or resent.
 type Row struct {
-	// Event has no payload if that is certainly too large.
+	// Event has no payload if that is certainly too large. Its other texts are cut off after 256 characters.
 	Event oncelog.Event
 	// ID is the id that the row has, or had, in the outbox.
 	ID int64
-	// PayloadBytes is the size of the payload as PostgreSQL prints it.
+	// PayloadBytes is the size of the payload with its white space.
 	PayloadBytes int
+	// IsUnreadable reports whether one of the row's texts has no equivalent in UTF-8.
+	IsUnreadable bool
 
 	// Position or Error is the row's outcome. If neither is set, the row keeps waiting.
 	Position uint64
 	Error    string
 
-	// key is the row's primary key in its table. xmin changes if someone updates the row.
-	key  int64
-	xmin uint32
+	// place is the row's ctid. xmin changes if someone updates the row.
+	place place
+	xmin  uint32
 }
 
-// largestPayload is the longest text that may still fit without its white space. PostgreSQL prints at most
-// one space for every two other bytes, as in [1, 1, 1].
-const largestPayload = oncelog.MaxPayloadBytes * 3 / 2
+// HasOutcome reports whether the row is stored or has an error.
+func (r *Row) HasOutcome() bool { return r.Position > 0 || r.Error != "" }
 
-// The queues select the first $1 rows that wait.
+// place is a page's number, followed by 16 bits for the row's number in that page.
+type place uint64
+
+// largestPayload is the longest text that the relay fetches, as in a request. It may still fit without its white space.
+const largestPayload = oncelog.MaxBodyBytes
+
 const (
-	columns     = `xmin, id, topic, event_id, "timestamp", source, payload, payload_bytes`
-	waitingRows = `SELECT id AS key, ` + columns + ` FROM {outbox} WHERE error IS NULL ORDER BY id LIMIT $1`
-	lostRows    = `SELECT sent_id AS key, ` + columns + ` FROM {sent} WHERE position IS NULL ORDER BY position, sent_id LIMIT $1`
+	firstWaiting = `(SELECT min(id) FROM {outbox} WHERE error IS NULL)`
+
+	// A read has two scans. Both start at the first waiting row, so only one lookup passes the deleted rows before it.
+	// The ids in $4 ascend, so width_bucket finds an id's place among them.
+	waitingRows = ` FROM {outbox} WHERE error IS NULL AND id >= (TABLE first)
+		AND id IS DISTINCT FROM ($4::bigint[])[width_bucket(id, $4)] ORDER BY id`
+	// A statement must use each of its parameters.
+	lostRows = ` FROM {sent} WHERE lost < 0 AND $4::bigint[] IS NOT NULL ORDER BY lost, position`
+
+	// keyTexts selects the event's key. A longer text is invalid anyway.
+	keyTexts = `{checked}(left(coalesce(topic::text, ''), 256)) AS topic, {checked}(left(coalesce(event_id::text, ''), 256)) AS event_id`
 )
 
-// Read returns the first rows that wait, in order. If the state has lost rows, it only returns those.
-// It returns at most count rows, and stops once they have about bytes in total.
-func (o *Outbox) Read(ctx context.Context, s State, count, bytes int) ([]Row, error) {
+// Read returns the first rows that wait, in order, except for the given ones from the previous Read. If the state has
+// lost rows, it only returns those. It returns at most count rows, with about bytes in total unless there is only one.
+func (o *Outbox) Read(ctx context.Context, s State, count, bytes int, except []Row) ([]Row, error) {
 	queue := waitingRows
 	if s.HasLost {
 		queue = lostRows
 	}
-	sql := `SELECT key::bigint, xmin, id::bigint, topic::text, event_id::text, coalesce("timestamp", 'infinity')::timestamptz, source::text,
-			coalesce(payload_bytes, 0)::bigint, CASE WHEN fetched > 0 THEN payload::text END
-		FROM (
-			SELECT *, sum(octet_length(topic) + octet_length(event_id) + octet_length(source) + fetched)
-				OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
-			FROM (` + queue + `) AS queue, LATERAL (SELECT CASE WHEN payload_bytes <= $3 THEN payload_bytes ELSE 0 END AS fetched) AS size
-		) AS sized WHERE coalesce(earlier, 0) < $2 ORDER BY key`
+	var skipped array
+	for i := range except {
+		skipped.add(except[i].ID)
+	}
+	// The first scan stops at the row that exceeds the bytes, because each size decompresses a payload. An event's
+	// timestamp and the names of its fields take about 90 bytes.
+	fitting := `SELECT greatest(number - 1, 1) FROM (
+			SELECT row_number() OVER earlier AS number, sum(size) OVER earlier AS total
+			FROM (SELECT 90 + octet_length(topic::text) + octet_length(event_id::text) + octet_length(source::text)
+				+ octet_length(payload::text) AS size` + queue + ` LIMIT $1) AS sizes
+			WINDOW earlier AS (ROWS UNBOUNDED PRECEDING)
+		) AS totals WHERE total > $2 LIMIT 1`
+	sql := `WITH first AS MATERIALIZED ` + firstWaiting + `
+		SELECT place, version, id::bigint, ` + keyTexts + `, {checked}(left(coalesce(source::text, ''), 256)),
+			coalesce("timestamp", 'infinity')::timestamptz, coalesce(octet_length(payload), 0)::bigint,
+			CASE WHEN octet_length(payload) <= $3 THEN {checked}(payload) ELSE '' END
+		FROM (SELECT ctid AS place, xmin AS version, id, topic, event_id, source, "timestamp", payload::text` + queue + `
+			LIMIT coalesce((` + fitting + `), $1)) AS queue`
 	// Unlike text, the binary format of a timestamp doesn't depend on the role's settings. The casts
 	// keep that format if someone has changed a column.
-	result := o.conn.ExecParams(ctx, o.tables.fill(sql), parameters(count, bytes, largestPayload),
+	result := o.conn.ExecParams(ctx, o.fill(sql), parameters(count, bytes, largestPayload, skipped),
 		nil, nil, []int16{pgx.BinaryFormatCode})
 	var rows []Row
 	for result.NextRow() {
@@ -72,12 +97,32 @@ func decodeRow(values [][]byte) Row {
 	number := func(value []byte) int64 { return int64(binary.BigEndian.Uint64(value)) }
 	// PostgreSQL counts microseconds from the year 2000. Its infinities become years that no event may have.
 	const year2000, million = 946_684_800, 1_000_000
-	micros := number(values[5])
+	micros := number(values[6])
 	return Row{
-		key: number(values[0]), xmin: binary.BigEndian.Uint32(values[1]), ID: number(values[2]), PayloadBytes: int(number(values[7])),
+		place: place(binary.BigEndian.Uint32(values[0]))<<16 | place(binary.BigEndian.Uint16(values[0][4:])),
+		xmin:  binary.BigEndian.Uint32(values[1]),
+		ID:    number(values[2]),
 		Event: oncelog.Event{
-			Topic: string(values[3]), EventID: string(values[4]), Source: string(values[6]), Payload: slices.Clone(values[8]),
+			Topic: string(values[3]), EventID: string(values[4]), Source: string(values[5]), Payload: slices.Clone(values[8]),
 			Timestamp: time.Unix(year2000+micros/million, micros%million*1000).UTC(),
 		},
+		PayloadBytes: int(number(values[7])),
+		IsUnreadable: slices.ContainsFunc(values, func(value []byte) bool { return value == nil }),
 	}
+}
+
+// MayHaveRows reports whether a transaction could find rows in the outbox, or an error. It needs an earlier
+// transaction, but runs outside of one. It only locks the outbox, so it can't deadlock with a migration.
+func (o *Outbox) MayHaveRows(ctx context.Context) (bool, error) {
+	// A policy would hide the rows from this statement.
+	sql := `SELECT WHERE ` + firstWaiting + ` IS NOT NULL OR row_security_active({'outbox'})`
+	if o.isSerializable {
+		// A serializable read could make the user's transactions fail.
+		sql = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED;` + sql
+	}
+	results, err := o.conn.Exec(ctx, o.fill(sql)).ReadAll()
+	if err != nil {
+		return false, o.failToRelay(err)
+	}
+	return len(results[len(results)-1].Rows) > 0, nil
 }

@@ -27,7 +27,7 @@ func (o *Outbox) newChange(s State) *change {
 
 // add adds a statement, whose values begin with $2.
 func (c *change) add(sql string, values ...any) {
-	c.batch.ExecParams(c.outbox.tables.fill(sql), append(parameters(c.log), parameters(values...)...), nil, nil, nil)
+	c.batch.ExecParams(c.outbox.fill(sql), append(parameters(c.log), parameters(values...)...), nil, nil, nil)
 }
 
 // commit returns the results of all statements, or nil if the state names another log by now.
@@ -58,10 +58,13 @@ type Adoption struct {
 // Marking a row by mistake does no harm, because the log drops its duplicate.
 func (o *Outbox) Adopt(ctx context.Context, s State, log string, shared uint64) (Adoption, error) {
 	c := o.newChange(s)
-	c.add(`UPDATE {sent} SET position = NULL, sent_at = now()
-		WHERE sent_id = ANY (ARRAY (SELECT sent_id FROM {sent} WHERE position > $2 ORDER BY position LIMIT $3)) AND `+sameLog, shared, stepRows)
+	// Rows are resent by lost and position. Each step marks the greatest positions, and puts them before all rows that
+	// are already lost. So the order also survives a second restore during the resend.
+	c.add(`UPDATE {sent} SET lost = coalesce(`+firstLost+`, 0) - 1, sent_at = DEFAULT WHERE lost = 0 AND position >= (
+			SELECT min(position) FROM (SELECT position FROM {sent} WHERE lost = 0 AND position > $2 ORDER BY position DESC LIMIT $3) AS step
+		) AND `+sameLog, shared, stepRows)
 	c.add(`UPDATE {state} SET log = $3, position = least(position, $2), expired_position = least(expired_position, $2)
-		WHERE log = $1 AND NOT EXISTS (SELECT FROM {sent} WHERE position > $2)`, shared, log)
+		WHERE log = $1 AND (SELECT max(position) FROM {sent} WHERE lost = 0 AND position > $2) IS NULL`, shared, log)
 	results, err := c.commit(ctx)
 	if results == nil {
 		return Adoption{}, err
@@ -74,29 +77,23 @@ func (o *Outbox) Adopt(ctx context.Context, s State, log string, shared uint64) 
 }
 
 // Expire deletes some of the rows that were sent longer than keep ago, and ends the transaction. The log must
-// have passed a check of the state. Expire reports whether more rows may be due, and writes nothing if none is.
+// have passed a check of the state. Expire reports whether more rows may be due.
 func (o *Outbox) Expire(ctx context.Context, s State, keep time.Duration) (more bool, err error) {
 	// The bytes are limited too, because deleting a large payload takes as long as deleting many small rows.
 	const stepBytes = 64 << 20
-	// Lost rows have no position, and rows that another relay has sent since the check have a greater one.
-	const isDue = `position <= $2 AND sent_at < now() - $3::bigint * interval '1 microsecond'`
-	first := `SELECT sent_id, sum(payload_bytes) OVER (ORDER BY sent_id) - payload_bytes AS earlier
-		FROM (SELECT sent_id, position, sent_at, payload_bytes FROM {sent} ORDER BY sent_id LIMIT $4) AS oldest WHERE ` + isDue + ` AND ` + sameLog
-	values := []any{s.Position, keep.Microseconds(), stepRows}
-	result := o.conn.ExecParams(ctx, o.tables.fill(first+` LIMIT 1`), append(parameters(s.Log), parameters(values...)...), nil, nil, nil).Read()
-	if result.Err != nil {
-		return false, o.failToRelay(result.Err)
-	}
-	if len(result.Rows) == 0 {
-		return false, o.End(ctx)
-	}
+	// Rows that another relay has sent since the check have a greater position. The additions keep the planner from
+	// using an index for this condition. The DELETE repeats it, because partitions would share their places.
+	const isDue = `lost + 0 = 0 AND position + 0 <= $2 AND sent_at + interval '0' < now() - $3::bigint * interval '1 microsecond'`
 	c := o.newChange(s)
 	// A user's transaction may have locked some rows, for example to erase a customer.
-	c.add(`WITH due AS (SELECT sent_id FROM (`+first+`) AS due WHERE earlier < $5),
-		unlocked AS (SELECT sent_id FROM {sent} WHERE sent_id = ANY (ARRAY (TABLE due)) FOR UPDATE SKIP LOCKED),
-		deleted AS (DELETE FROM {sent} WHERE sent_id = ANY (ARRAY (TABLE unlocked)) RETURNING position, payload_bytes)
+	c.add(`WITH due AS (
+			SELECT ctid AS place, pg_column_size(payload) AS size FROM {sent}
+			WHERE sent_at < now() - $3::bigint * interval '1 microsecond' AND `+isDue+` AND `+sameLog+`
+			ORDER BY sent_at LIMIT $4 FOR UPDATE SKIP LOCKED),
+		step AS (SELECT place FROM (SELECT place, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS earlier FROM due) AS sized WHERE earlier < $5),
+		deleted AS (DELETE FROM {sent} WHERE ctid = ANY (ARRAY (TABLE step)) AND `+isDue+` RETURNING position, pg_column_size(payload) AS size)
 		UPDATE {state} SET expired_position = greatest(expired_position, (SELECT max(position) FROM deleted))
-		RETURNING (SELECT count(*) = $4 OR sum(payload_bytes) >= $5 FROM deleted)`, append(values, stepBytes)...)
+		RETURNING (SELECT count(*) >= $4 OR sum(size) >= $5 FROM deleted)`, s.Position, keep.Microseconds(), stepRows, stepBytes)
 	results, err := c.commit(ctx)
 	return results != nil && string(results[1].Rows[0][0]) == "t", err
 }

@@ -26,19 +26,22 @@ type RowError struct {
 	Error   string `json:"error"`
 }
 
+// rowError selects a [RowError]. A text without an equivalent in UTF-8 is empty.
+const rowError = `id, ` + keyTexts + `, {checked}(error) AS error`
+
 // Status returns the status in a transaction of its own. It only needs the privilege SELECT, and works on a replica.
 func (o *Outbox) Status(ctx context.Context) (s Status, err error) {
 	if err := o.connect(ctx); err != nil {
 		return s, err
 	}
-	results, err := o.conn.Exec(ctx, o.tables.fill(`BEGIN; SET LOCAL row_security = off;`+readAnyBytes+`
+	results, err := o.conn.Exec(ctx, o.fill(`BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL row_security = off;
 		SELECT (SELECT version FROM {state}), json_build_object(
 			'waiting', waiting.count + lost.count, 'resending', lost.count, 'errors', waiting.errors,
 			'oldest_seconds', greatest(round(extract(epoch FROM clock_timestamp() - least(waiting.since, lost.since))::numeric, 3), 0),
 			'first_errors', (SELECT coalesce(json_agg(r), '[]') FROM (
-				SELECT id, topic, event_id, error FROM {outbox} WHERE error IS NOT NULL AND waiting.errors > 0 ORDER BY id LIMIT 10) AS r))
+				SELECT `+rowError+` FROM {outbox} WHERE error IS NOT NULL AND waiting.errors > 0 ORDER BY id LIMIT 10) AS r))
 		FROM (SELECT count(*) - count(error) AS count, count(error) AS errors, min(inserted_at) FILTER (WHERE error IS NULL) AS since FROM {outbox}) AS waiting,
-			(SELECT count(*), min(sent_at) AS since FROM {sent} WHERE position IS NULL) AS lost;
+			(SELECT count(*), min(sent_at) AS since FROM {sent} WHERE lost < 0) AS lost;
 		COMMIT`)).ReadAll()
 	if err != nil {
 		return s, o.fail(err)

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,13 +18,19 @@ import (
 const DefaultTable = "oncelog_outbox"
 
 // version is the version of the tables that schema.sql creates.
-const version = "1"
+const version = "2"
 
-//go:embed schema.sql
-var schema string
+var (
+	//go:embed schema.sql
+	schema string
+	//go:embed upgrade.sql
+	upgrade string
+	//go:embed functions.sql
+	functions string
+)
 
-// The other two tables have the outbox's name with these endings.
-const sentSuffix, stateSuffix = "_sent", "_state"
+// stateSuffix is the longest of the endings that the other tables and the functions add to the outbox's name.
+const stateSuffix = "_state"
 
 // ParseTable parses the name of an outbox.
 func ParseTable(text string) (postgres.Table, error) {
@@ -39,11 +46,19 @@ func ParseTable(text string) (postgres.Table, error) {
 	return table, nil
 }
 
-// Schema returns the statements that create an outbox and the two tables next to it.
-func Schema(table postgres.Table) string { return tablesOf(table.Name()).fill(schema) }
+// Schema returns the statements that create an outbox, with the tables and functions next to it.
+func Schema(table postgres.Table) string { return script(schema, table) }
 
-// tables has the names of an outbox's tables.
-type tables struct{ outbox, sent, state pgx.Identifier }
+// Upgrade returns the statement that turns an outbox of version 1 into what [Schema] creates.
+func Upgrade(table postgres.Table) string { return script(upgrade, table) }
+
+func script(sql string, table postgres.Table) string {
+	sql = strings.Replace(sql, "{functions}\n", functions, 1)
+	return strings.NewReplacer(tablesOf(table.Name()).placeholders()...).Replace(sql)
+}
+
+// tables has the names of an outbox's tables and functions.
+type tables struct{ outbox, sent, state, order, utf8 pgx.Identifier }
 
 func tablesOf(outbox pgx.Identifier) tables {
 	with := func(suffix string) pgx.Identifier {
@@ -51,15 +66,37 @@ func tablesOf(outbox pgx.Identifier) tables {
 		name[len(name)-1] += suffix
 		return name
 	}
-	return tables{outbox, with(sentSuffix), with(stateSuffix)}
+	return tables{outbox, with("_sent"), with(stateSuffix), with("_order"), with("_utf8")}
 }
 
-// fill puts the quoted names in place of {outbox}, {sent} and {state}.
-func (t tables) fill(sql string) string {
-	return strings.NewReplacer(
-		"{outbox}", t.outbox.Sanitize(), "{sent}", t.sent.Sanitize(), "{state}", t.state.Sanitize(),
-	).Replace(sql)
+// placeholders returns pairs for a [strings.Replacer]. For example, {sent} is that table's name, and {'sent'} is a
+// string with that name. No replacement contains a $, which could end the body of a function.
+func (t tables) placeholders() (pairs []string) {
+	for key, name := range map[string]pgx.Identifier{"outbox": t.outbox, "sent": t.sent, "state": t.state, "order": t.order, "utf8": t.utf8} {
+		pairs = append(pairs, "{"+key+"}", identifier(name), "{'"+key+"'}", literal(name.Sanitize()))
+	}
+	return pairs
 }
+
+// identifier returns a quoted name.
+func identifier(name pgx.Identifier) string {
+	parts := make([]string, len(name))
+	for i, part := range name {
+		parts[i] = pgx.Identifier{part}.Sanitize()
+		if strings.Contains(part, "$") {
+			parts[i] = "U&" + strings.NewReplacer(`\`, `\\`, `$`, `\0024`).Replace(parts[i])
+		}
+	}
+	return strings.Join(parts, ".")
+}
+
+// literal returns a quoted string.
+func literal(text string) string {
+	return "E'" + strings.NewReplacer(`\`, `\\`, `'`, `''`, `$`, `\x24`).Replace(text) + "'"
+}
+
+// ErrFirstVersion means that the tables need [Upgrade].
+var ErrFirstVersion = errors.New("the outbox has the tables of oncelog 0.13.0")
 
 // MissingError means that one of the tables doesn't exist.
 type MissingError struct{ Database, Table string }
@@ -81,7 +118,13 @@ func findTables(ctx context.Context, conn *pgconn.PgConn, outbox postgres.Table)
 			return tables{}, err
 		}
 	}
-	return t, nil
+	// The state can't tell the version, because it has no row until a relay has run.
+	column, err := postgres.FirstRow(ctx, conn, `SELECT attname FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+		JOIN pg_namespace n ON n.oid = relnamespace WHERE (nspname, relname, attname) = ($1, $2, 'payload_bytes')`, name...)
+	if column != nil {
+		return tables{}, ErrFirstVersion
+	}
+	return t, err
 }
 
 func find(ctx context.Context, conn *pgconn.PgConn, table postgres.Table) (pgx.Identifier, error) {

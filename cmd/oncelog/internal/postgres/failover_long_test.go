@@ -5,7 +5,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -191,8 +190,7 @@ func TestARestoredDatabase(t *testing.T) {
 	require.NoError(t, sink.Checkpoint(t.Context()))
 	require.Empty(t, c.seeks)
 
-	dump, err := exec.CommandContext(t.Context(), strings.TrimSuffix(postgrestest.Psql(t), "psql")+"pg_dump", "--clean", s.server.Database).Output()
-	require.NoError(t, err)
+	dump := s.server.Dump("--clean")
 	snapshot := s.server.Snapshot()
 	sink = s.follow(c, Options{URL: either("postgres", s.server, snapshot), SQL: pay})
 	s.catchUp(sink, c, 9)
@@ -203,9 +201,7 @@ func TestARestoredDatabase(t *testing.T) {
 
 	s.waits(sink, ErrMoved.Error(), payment(6, "ada", 1))
 	s.catchUp(sink, c, 9)
-	restore := exec.CommandContext(t.Context(), postgrestest.Psql(t), "-v", "ON_ERROR_STOP=1", snapshot.Database)
-	restore.Stdin, restore.Stderr = strings.NewReader(string(dump)), t.Output()
-	require.NoError(t, restore.Run())
+	snapshot.Pipe(dump, "psql", "-v", "ON_ERROR_STOP=1")
 	require.NoError(t, sink.Checkpoint(t.Context()))
 	require.Equal(t, []uint64{5, 5}, c.seeks)
 }

@@ -29,6 +29,9 @@ func (s *batchSize) grow() { s.rows = min(2*s.rows, fullSize.rows) }
 
 // batch is one request.
 type batch struct {
+	// state is from the transaction that has read the rows. read has the rows of the events, and the invalid ones between them.
+	state outbox.State
+	read  []outbox.Row
 	// rows has the row of each event.
 	rows   []*outbox.Row
 	events []oncelog.Event
@@ -37,8 +40,8 @@ type batch struct {
 }
 
 // newBatch returns a batch of the first valid rows that fit. It gives invalid rows their error.
-func newBatch(rows []outbox.Row, limit int) *batch {
-	b := &batch{bytes: len("[")}
+func newBatch(s outbox.State, rows []outbox.Row, limit int) *batch {
+	b := &batch{state: s, read: rows, events: make([]oncelog.Event, 0, len(rows)), bytes: len("[")}
 	var text []byte
 	for i := range rows {
 		row := &rows[i]
@@ -54,6 +57,7 @@ func newBatch(rows []outbox.Row, limit int) *batch {
 		}
 		size := len(text) + len(",")
 		if len(b.rows) > 0 && b.bytes+size > limit {
+			b.read = rows[:i]
 			break
 		}
 		b.rows = append(b.rows, row)
@@ -63,8 +67,13 @@ func newBatch(rows []outbox.Row, limit int) *batch {
 	return b
 }
 
+var errUnreadable = errors.New("a character has no equivalent in UTF-8")
+
 // eventOf returns a row's event, without the white space in its payload.
 func eventOf(row *outbox.Row) (oncelog.Event, error) {
+	if row.IsUnreadable {
+		return oncelog.Event{}, errUnreadable
+	}
 	if len(row.Event.Payload) == 0 && row.PayloadBytes > 0 {
 		return oncelog.Event{}, oncelog.ErrTooLarge
 	}
@@ -82,6 +91,11 @@ func (r *Relay) publish(ctx context.Context, b *batch) error {
 		return nil
 	}
 	receipts, err := r.publisher.PublishBatch(ctx, b.events)
+	return r.settle(b, receipts, err)
+}
+
+// settle is the part of [Relay.publish] that follows the response.
+func (r *Relay) settle(b *batch, receipts []oncelog.Receipt, err error) error {
 	if receipts == nil {
 		return r.handleRejection(b, err)
 	}

@@ -22,6 +22,12 @@ func invalidReason(row *outbox.Row, err error) string {
 	if year := row.Event.Timestamp.Year(); year < -4713 || year > 294276 {
 		return reason("invalid", "timestamp is infinite", "give the row the time of its event")
 	}
+	// These texts are cut off, so the error would name the wrong length.
+	for _, column := range [][2]string{{"topic", row.Event.Topic}, {"event_id", row.Event.EventID}, {"source", row.Event.Source}} {
+		if name, text := column[0], column[1]; len(text) > oncelog.MaxNameBytes {
+			return reason("invalid", fmt.Sprintf("%s has more than %d bytes", name, oncelog.MaxNameBytes), "shorten it")
+		}
+	}
 	if errors.Is(err, oncelog.ErrTooLarge) {
 		problem := fmt.Sprintf("payload has %s, but at most %s are allowed, not counting white space",
 			english.Count(row.PayloadBytes, "byte"), english.Number(oncelog.MaxPayloadBytes))

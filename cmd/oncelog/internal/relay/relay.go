@@ -47,8 +47,9 @@ const (
 // These are the times from the start of one poll to the next.
 const (
 	busyInterval = 25 * time.Millisecond
-	// idleInterval applies after a second without rows.
-	idleInterval = 100 * time.Millisecond
+	// idleInterval applies after idleAfter without rows.
+	idleInterval = 300 * time.Millisecond
+	idleAfter    = 10 * time.Second
 	// standbyInterval applies while another relay has the lock.
 	standbyInterval = 500 * time.Millisecond
 )
@@ -65,6 +66,10 @@ type Relay struct {
 
 	size    batchSize
 	standby standby
+	// pending is the request that is in progress between two transactions, or nil.
+	pending *request
+	// isEmpty is set while the last poll has found no rows.
+	isEmpty bool
 	// upkeepAt is when [Relay.upkeep] is due, and busyAt when the relay last found rows.
 	upkeepAt, busyAt time.Time
 	// hasConnected is set once the database has accepted the relay, and hasLog once the log has passed a check.
@@ -102,11 +107,12 @@ func (r *Relay) closeClients() {
 	}
 }
 
-// Run relays rows until ctx ends. It only returns an error if it can't start without a person's help, or
-// an [*OtherLogError]. After any other error, it waits and retries.
+// Run relays rows until ctx ends. It only returns an error if it can't start without a person's help, or if the log or
+// the tables may be the wrong ones. After any other error, it waits and retries.
 func (r *Relay) Run(ctx context.Context) error {
 	defer r.closeClients()
 	defer r.outbox.Close()
+	defer r.abandon()
 	for backoff := busyInterval; ; {
 		begun := time.Now()
 		interval, err := r.round(ctx)
@@ -120,6 +126,8 @@ func (r *Relay) Run(ctx context.Context) error {
 		case r.isFatal(err):
 			return err
 		default:
+			r.abandon()
+			r.isEmpty = false
 			r.reportFailure(r.prepareRetry(err), begun)
 			r.upkeepAt = time.Time{} // It waits for the cluster without a transaction.
 			sleep.For(ctx, backoff)
@@ -135,10 +143,11 @@ func (e clusterError) Unwrap() error { return e.error }
 
 // isFatal reports whether an error ends the relay. A wrong URL or a missing table only does that at the start.
 func (r *Relay) isFatal(err error) bool {
-	if errors.As(err, new(*OtherLogError)) {
+	if errors.As(err, new(*OtherLogError)) || errors.As(err, new(*outbox.CopyError)) || errors.Is(err, outbox.ErrFirstVersion) {
 		return true
 	}
-	return !r.hasConnected && !postgres.MayPass(err) && !postgres.IsForbidden(err)
+	mayPass := postgres.MayPass(err) || postgres.IsForbidden(err) || errors.Is(err, outbox.ErrIncomplete)
+	return !r.hasConnected && !mayPass
 }
 
 // prepareRetry rereads the token and the authority if one of them may be wrong, and returns the reason for the wait.
@@ -168,16 +177,38 @@ func (r *Relay) round(ctx context.Context) (interval time.Duration, err error) {
 		}
 	}
 	begun := time.Now()
+	// If deleted rows slow a poll down, this leaves the database idle for half of the time.
+	rest := func() time.Duration { return max(r.interval(), 2*time.Since(begun)) }
+	if r.isEmpty {
+		if err := r.peek(ctx); err != nil || r.isEmpty {
+			return rest(), err
+		}
+	}
 	err = r.transact(ctx, func(ctx context.Context, s outbox.State) error {
 		rows, err := r.poll(ctx, s)
-		// If deleted rows slow a poll down, this leaves the database idle for half of the time.
-		interval = max(r.interval(s), 2*time.Since(begun))
-		if len(rows) == 0 {
+		if err != nil {
 			return err
 		}
-		return r.deliver(ctx, s, rows)
+		interval = rest()
+		return r.deliver(ctx, newBatch(s, rows, r.size.bytes))
 	})
+	if r.pending != nil {
+		return 0, err
+	}
 	return interval, err
+}
+
+// peek finds out whether the outbox is still empty, which takes one statement instead of a transaction.
+func (r *Relay) peek(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	begun := time.Now()
+	mayHaveRows, err := r.outbox.MayHaveRows(ctx)
+	if err != nil {
+		return err
+	}
+	r.isEmpty = !mayHaveRows
+	return r.explainSlowPoll(ctx, time.Since(begun))
 }
 
 // transact calls body in a transaction.
@@ -188,7 +219,6 @@ func (r *Relay) transact(ctx context.Context, body func(context.Context, outbox.
 	if err != nil {
 		return err
 	}
-	r.hasConnected = true
 	err = body(ctx, s)
 	if ended := r.outbox.End(ctx); err == nil {
 		return ended
@@ -199,14 +229,15 @@ func (r *Relay) transact(ctx context.Context, body func(context.Context, outbox.
 // poll returns the rows for the next batch.
 func (r *Relay) poll(ctx context.Context, s outbox.State) ([]outbox.Row, error) {
 	r.reportResent(s)
-	if mayWork, err := r.mayWork(ctx, s); !mayWork {
+	if err := r.watchLock(ctx, s); err != nil || r.standby.isWaiting {
 		return nil, err
 	}
 	begun := time.Now()
-	rows, err := r.outbox.Read(ctx, s, r.size.rows, r.size.bytes)
+	rows, err := r.outbox.Read(ctx, s, r.size.rows, r.size.bytes, r.pendingRows())
 	if err != nil {
 		return nil, err
 	}
+	r.isEmpty = len(rows) == 0 && r.pending == nil
 	if len(rows) > 0 {
 		r.busyAt = time.Now()
 	}
@@ -216,31 +247,44 @@ func (r *Relay) poll(ctx context.Context, s outbox.State) ([]outbox.Row, error) 
 	return rows, nil
 }
 
-func (r *Relay) interval(s outbox.State) time.Duration {
+func (r *Relay) interval() time.Duration {
 	switch {
-	case !s.HasLock && !r.standby.isOver:
+	case r.standby.isWaiting:
 		return standbyInterval
-	case time.Since(r.busyAt) > time.Second:
+	case time.Since(r.busyAt) > idleAfter:
 		return idleInterval
 	}
 	return busyInterval
 }
 
-// deliver publishes rows, and records their outcomes.
-func (r *Relay) deliver(ctx context.Context, s outbox.State, rows []outbox.Row) error {
-	// Nothing slow may come between the check and the request, so the batch is prepared first.
-	b := newBatch(rows, r.size.bytes)
+// deliver publishes a batch, and records the outcomes. Nothing slow may come between the check and the request, so the
+// batch is already prepared.
+func (r *Relay) deliver(ctx context.Context, b *batch) error {
+	if r.pending != nil {
+		return r.advance(ctx, b)
+	}
+	if len(b.read) == 0 {
+		return nil
+	}
 	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
 	defer cancel()
-	change, err := r.check(requests, s)
+	change, err := r.check(requests, b.state)
 	if err != nil {
 		return err
 	}
 	if change != nil {
-		return r.adopt(ctx, s, change)
+		return r.adopt(ctx, b.state, change)
 	}
-	failure := r.publish(requests, b)
-	finished, err := r.outbox.Finish(ctx, s, rows)
+	if b.mayOverlap() {
+		r.start(ctx, b)
+		return nil
+	}
+	return r.finish(ctx, b, r.publish(requests, b))
+}
+
+// finish records the outcomes of a batch, and then returns its request's failure.
+func (r *Relay) finish(ctx context.Context, b *batch, failure error) error {
+	finished, err := r.outbox.Finish(ctx, b.state, b.read)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,10 @@ type logChange struct {
 
 // check compares the cluster's log with the state, and returns nil if the positions of all sent rows still hold.
 func (r *Relay) check(ctx context.Context, s outbox.State) (*logChange, error) {
+	// A restart, a failover or an upgrade only changes the server. A copy also has another address or another log.
+	if s.IsOtherServer && !s.KnowsAddress {
+		return nil, r.outbox.CopyError()
+	}
 	// Totals of no topic read no event, so retention doesn't affect them, and a token for any topic may get them.
 	nothing := oncelog.Query{Allowed: oncelog.TopicPatterns{}, Log: s.Log, After: s.Position}
 	totals, err := r.checker.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, oncelog.Linearizable)
@@ -36,6 +40,8 @@ func (r *Relay) check(ctx context.Context, s outbox.State) (*logChange, error) {
 	switch {
 	case isAhead && ahead.Last > 0:
 		return &logChange{ahead.Log, ahead.Last}, nil
+	case isAhead && s.IsOtherServer:
+		return nil, r.outbox.CopyError()
 	case isAhead && r.NewLog && !r.hasLog:
 		return &logChange{ahead.Log, 0}, nil
 	case isAhead:
@@ -86,26 +92,36 @@ func (r *Relay) adopt(ctx context.Context, s outbox.State, c *logChange) error {
 // upkeepInterval is how soon an idle relay notices a restore.
 const upkeepInterval = 3 * time.Second
 
-// upkeep checks the log, and then deletes expired rows. It doesn't need the lock, which a frozen relay may have.
-// No transaction is open during the check, so an outage of the cluster takes no connection from a pooler.
+// upkeep checks the log, and then records the server or deletes expired rows. It doesn't need the lock, which a frozen
+// relay may have. No transaction is open during the check, so an outage of the cluster takes no connection from a pooler.
 func (r *Relay) upkeep(ctx context.Context) error {
-	var checked outbox.State
-	err := r.transact(ctx, func(_ context.Context, s outbox.State) error {
-		checked = s
-		return nil
-	})
+	inspecting, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	checked, err := r.outbox.Inspect(inspecting, r.Keep)
 	if err != nil {
 		return err
 	}
+	r.hasConnected = true
 	requests, cancel := context.WithTimeout(ctx, requestsTimeout)
 	defer cancel()
 	change, err := r.check(requests, checked)
 	if err != nil {
 		return err
 	}
+	if change != nil || checked.HasLost {
+		r.isEmpty = false // A peek doesn't see lost rows.
+	}
+	isRemembered := checked.KnowsServer && checked.KnowsAddress
+	if change == nil && isRemembered && !checked.HasExpired {
+		r.upkeepAt = time.Now().Add(upkeepInterval)
+		return nil
+	}
 	return r.transact(ctx, func(ctx context.Context, _ outbox.State) error {
-		if change != nil {
+		switch {
+		case change != nil:
 			return r.adopt(ctx, checked, change)
+		case !isRemembered:
+			return r.outbox.Remember(ctx, checked)
 		}
 		more, err := r.outbox.Expire(ctx, checked, r.Keep)
 		if err == nil && !more {

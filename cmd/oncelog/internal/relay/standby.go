@@ -20,23 +20,24 @@ type standby struct {
 	// first has been the first row from since to lookedAt.
 	first           oncelog.Key
 	since, lookedAt time.Time
-	// isOver is set once the relay continues without the lock.
-	isOver bool
+	// isWaiting is set while the relay waits for the lock, and isOver once it continues without it.
+	isWaiting, isOver bool
 }
 
-// mayWork reports whether the relay has the lock, or has waited long enough for it.
-func (r *Relay) mayWork(ctx context.Context, s outbox.State) (bool, error) {
+// watchLock lets the relay wait, unless it has the lock, or has waited long enough for it.
+func (r *Relay) watchLock(ctx context.Context, s outbox.State) error {
 	w := &r.standby
 	if s.HasLock {
 		*w = standby{}
-		return true, nil
+		return nil
 	}
+	w.isWaiting = !w.isOver
 	if w.isOver || time.Since(w.lookedAt) < lookInterval {
-		return w.isOver, nil
+		return nil
 	}
-	rows, err := r.outbox.Read(ctx, s, 1, 1)
+	rows, err := r.outbox.Read(ctx, s, 1, 1, nil)
 	if err != nil {
-		return false, err
+		return err
 	}
 	w.lookedAt = time.Now()
 	switch {
@@ -47,14 +48,14 @@ func (r *Relay) mayWork(ctx context.Context, s outbox.State) (bool, error) {
 	case w.lookedAt.Sub(w.since) >= frozenAfter:
 		holder, err := r.outbox.LockHolder(ctx)
 		if err != nil {
-			return false, err
+			return err
 		}
 		if holder == "" { // The lock was just released, so the next round can take it.
-			return false, nil
+			return nil
 		}
 		r.Say("another relay has the lock, in the database's process %s, but row %d has been first for %s; continuing without the lock",
 			holder, rows[0].ID, frozenAfter)
-		w.isOver = true
+		w.isWaiting, w.isOver = false, true
 	}
-	return w.isOver, nil
+	return nil
 }

@@ -36,8 +36,9 @@ func NewCommand(c *console.Console) *cobra.Command {
 
 Your service inserts a row into the table oncelog_outbox, in the same
 transaction as its own changes. The relay stores each committed row in the log,
-once and in order, whatever crashes. "oncelog relay schema" prints the SQL that
-creates the table. To set a password, use PGPASSWORD or ~/.pgpass.
+once and in the order of commits, whatever crashes. "oncelog relay schema"
+prints the SQL that creates the table. To set a password, use PGPASSWORD or
+~/.pgpass.
 
 The relay runs until you stop it, and waits while the database or the cluster is
 down. You can run several relays for one outbox. If a row is invalid, the relay
@@ -46,7 +47,7 @@ writes the reason into its column error, and continues with the next row.
 After a restore of the cluster, the relay resends the events that the log has
 lost. So --keep must be longer than the age of any backup that you may restore.`,
 		Example: `  oncelog relay --from postgres://relay@db.example.com/shop
-  oncelog relay --from postgres:///shop --keep 7d --metrics-addr :9464`,
+  oncelog relay --from postgres:///shop --keep 15d --metrics-addr :9464`,
 		PreRunE: cli.RejectEmpty,
 	}, newSchemaCommand(c), newStatusCommand(c))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), c) }
@@ -59,7 +60,7 @@ func (o *options) declare(flags *pflag.FlagSet) {
 	o.targets.Declare(flags)
 	flagtype.DurationVar(flags, &o.timeout, "timeout", relay.MaxTimeout/2,
 		"how long to wait for a node before trying another, up to "+relay.MaxTimeout.String())
-	flagtype.DurationVar(flags, &o.keep, "keep", 24*time.Hour, "how long to keep sent rows, to resend them after a restore")
+	flagtype.DurationVar(flags, &o.keep, "keep", 8*24*time.Hour, "how long to keep sent rows, to resend them after a restore")
 	flags.BoolVar(&o.newLog, "new-log", false, "accept a log that the relay doesn't know, and resend all kept rows to it")
 	flags.StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics for Prometheus at this `host:port`")
 }

@@ -12,13 +12,15 @@ import (
 
 func newSchemaCommand(c *console.Console) *cobra.Command {
 	var s source
+	var upgrade bool
 	cmd := &cobra.Command{
 		Use:   "schema",
 		Short: "Print the SQL that creates the outbox",
 		Long: `Print the SQL that creates the outbox, for your migrations.
 
-It also creates two tables whose names end in _sent and _state. The SQL needs
-PostgreSQL 13 or later. The command doesn't connect to a database.`,
+It also creates two tables whose names end in _sent and _state, two functions
+and a trigger. The SQL needs PostgreSQL 13 or later. The command doesn't connect
+to a database.`,
 		Example: `  oncelog relay schema | psql --single-transaction -v ON_ERROR_STOP=1 shop
   oncelog relay schema --table billing.outbox >migrations/0042_outbox.sql`,
 		Args: cli.MaxArgs(0),
@@ -27,10 +29,15 @@ PostgreSQL 13 or later. The command doesn't connect to a database.`,
 			if err != nil {
 				return err
 			}
-			_, err = io.WriteString(c.Out, outbox.Schema(table))
+			script := outbox.Schema
+			if upgrade {
+				script = outbox.Upgrade
+			}
+			_, err = io.WriteString(c.Out, script(table))
 			return err
 		},
 	}
 	s.declareTable(cmd.Flags())
+	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "print the SQL that upgrades the tables of oncelog 0.13.0")
 	return cmd
 }

@@ -1,0 +1,75 @@
+-- Returns NULL for a text that has no equivalent in UTF-8.
+CREATE FUNCTION {utf8}(value text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    PERFORM convert_to(value, 'UTF8');
+    RETURN value;
+EXCEPTION WHEN data_exception THEN
+    RETURN NULL;
+END $$;
+GRANT EXECUTE ON FUNCTION {utf8} TO PUBLIC;
+
+-- Gives a row its id at the commit, when its transaction holds all of its
+-- locks. It runs as its owner, so that writers only need INSERT. Each call has
+-- exact types or a schema, so that no other role's function can be chosen.
+-- Without enable_seqscan, a plan from an empty table would scan a backlog.
+CREATE FUNCTION {order}() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER
+SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    outbox regclass := TG_RELID;
+    -- The table can be renamed, or copied to another schema.
+    has_its_name boolean := TG_RELID = to_regclass({'outbox'})::oid;
+    ids regclass;
+BEGIN
+    -- Another role's table could run that role's triggers as this owner.
+    IF has_its_name IS NOT TRUE THEN
+        PERFORM FROM pg_class
+        WHERE oid = TG_RELID AND pg_get_userbyid(relowner) = current_user;
+        IF NOT FOUND THEN
+            RAISE '% must have the same owner as its trigger''s function',
+                outbox;
+        END IF;
+    END IF;
+
+    -- A negative id means that the sequence is new, as after logical
+    -- replication. One transaction then moves it past all rows.
+    IF NEW.id < 0 THEN
+        PERFORM pg_advisory_xact_lock(1869505381, -1);
+        ids := pg_get_serial_sequence(outbox::text, 'id');
+        IF nextval(ids) < 0 THEN
+            EXECUTE pg_catalog.format(
+                'SELECT setval($1, greatest(max(id), 0)) FROM %s', outbox)
+            USING ids;
+        END IF;
+    END IF;
+
+    -- Unlike id, ctid takes no predicate lock, which would make serializable
+    -- transactions fail.
+    IF has_its_name THEN
+        UPDATE {outbox} SET id = DEFAULT, inserted_at = clock_timestamp()
+        WHERE ctid = NEW.ctid;
+        IF FOUND THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+    -- The row's own transaction has changed it, or the table has another name.
+    EXECUTE pg_catalog.format(
+        'UPDATE %s SET id = DEFAULT, inserted_at = clock_timestamp()
+        WHERE id = $1', outbox)
+    USING NEW.id;
+    RETURN NULL;
+END $$;
+REVOKE ALL ON FUNCTION {order} FROM PUBLIC;
+
+-- The function ignores a writer's search path and temporary tables.
+DO $$ BEGIN
+    PERFORM set_config('search_path', pg_catalog.concat_ws(', ',
+        nullif(current_setting('search_path'), ''), 'pg_temp'), true);
+    ALTER FUNCTION {order} SET search_path FROM CURRENT;
+END $$;
+
+-- WHEN lets rows that are copied from another database keep their ids.
+CREATE CONSTRAINT TRIGGER order_at_commit AFTER INSERT ON {outbox}
+INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.inserted_at = now())
+EXECUTE FUNCTION {order}();

@@ -43,6 +43,7 @@ type batch struct {
 func newBatch(s outbox.State, rows []outbox.Row, limit int) *batch {
 	b := &batch{state: s, read: rows, events: make([]oncelog.Event, 0, len(rows)), bytes: len("[")}
 	var text []byte
+	emptyPayload := []byte("{}")
 	for i := range rows {
 		row := &rows[i]
 		event, err := eventOf(row)
@@ -50,12 +51,15 @@ func newBatch(s outbox.State, rows []outbox.Row, limit int) *batch {
 			row.Error = invalidReason(row, err)
 			continue
 		}
-		text, err = wire.AppendEvent(text[:0], &event)
+		// The payload is already compact, so it needn't be scanned again for its size.
+		envelope := event
+		envelope.Payload = emptyPayload
+		text, err = wire.AppendEvent(text[:0], &envelope)
 		if err != nil {
 			row.Error = invalidReason(row, err)
 			continue
 		}
-		size := len(text) + len(",")
+		size := len(text) - len(emptyPayload) + len(event.Payload) + len(",")
 		if len(b.rows) > 0 && b.bytes+size > limit {
 			b.read = rows[:i]
 			break

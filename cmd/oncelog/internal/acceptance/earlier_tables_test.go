@@ -25,7 +25,9 @@ func TestAnEarlierOutboxSendsItsWaitingRowsOnce(t *testing.T) {
 		require.Regexp(t, `the tables of oncelog 0.13.0; as their owner, run the SQL from:\n  oncelog relay schema --upgrade\n`, refused.err)
 	}
 	require.Equal(t, before, db.Query(`TABLE oncelog_outbox`))
-	db.Query(good(t, "", "relay", "schema", "--upgrade"))
+	upgrade := good(t, "", "relay", "schema", "--upgrade")
+	require.NotContains(t, upgrade, "%", "some drivers take that for a parameter")
+	db.Query(upgrade)
 	require.Regexp(t, `\n3 +.* 1\n\nrow 4, topic "order", event_id "aside"`, do(t, "", "relay", "status", db.from()).out)
 
 	relay := db.relay(n.url, "--keep=36500d") // so that the rows that were sent earlier don't expire

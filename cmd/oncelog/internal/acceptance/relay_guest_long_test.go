@@ -186,6 +186,41 @@ func TestARelayGivesWayToTheUsersTransactions(t *testing.T) {
 	require.Len(t, allEvents(t, log), 4)
 }
 
+func TestARelayNamesWhatBlocksIt(t *testing.T) {
+	t.Parallel()
+	t.Run("during a backlog", func(t *testing.T) {
+		t.Parallel()
+		db := newOutboxDB(t)
+		url, _ := startNode(t)
+		db.Query(`CREATE USER relay; GRANT SELECT, INSERT, UPDATE ON ALL TABLES IN SCHEMA public TO relay`)
+		db.insert(1, 12_000)
+		db.Query(db.relay(url, "--from="+db.URL("relay")).err.Find(t, `waiting for the database: permission denied .*; run: (.*)\n`))
+		db.awaitSent()
+	})
+	t.Run("while it's idle", func(t *testing.T) {
+		t.Parallel()
+		db := newOutboxDB(t)
+		url, _ := startNode(t)
+		relay := db.relay(url)
+		db.Await("1", `SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT WHERE%'`)
+		db.session("migration", `BEGIN; LOCK oncelog_outbox`)
+		require.Contains(t, relay.err.Find(t, `waiting for the database: (.*)\n`), "another transaction holds a lock")
+	})
+}
+
+func TestAUsersIndexDoesNotLetOneRowBlockTheOutbox(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	url, log := startNode(t)
+	db.Query(`CREATE INDEX ON oncelog_outbox_sent ((payload->>'customer'));
+		INSERT INTO oncelog_outbox (topic, event_id, payload) VALUES ('order', '1', '{"note": "\u0000"}')`)
+	db.insert(2, 3)
+	db.relay(url).err.Find(t, `is set aside: not_kept: the event is stored at position 1, but an index`)
+	db.awaitSent()
+	require.Equal(t, "1 2 3", eventIDs(t, log))
+	require.Equal(t, "1", db.Query(`SELECT event_id FROM oncelog_outbox`))
+}
+
 func TestAnOutageTakesNoConnectionFromAPool(t *testing.T) {
 	t.Parallel()
 	db := newOutboxDB(t)

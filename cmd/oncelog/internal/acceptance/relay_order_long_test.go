@@ -182,3 +182,15 @@ func TestABacklogDoesNotSkipALateCommit(t *testing.T) {
 	db.awaitSent()
 	require.Regexp(t, ` first .*second`, eventIDs(t, log))
 }
+
+func TestPreparedTransactionsDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	db.Restart("max_prepared_transactions = 2")
+	first, second := db.session("app", `BEGIN;`+insertOne("1")), db.session("app", `SET lock_timeout = '30s'; BEGIN;`+insertOne("2"))
+	require.NoError(t, first.Exec(t.Context(), `PREPARE TRANSACTION 'first'`).Close())
+	require.NoError(t, second.Exec(t.Context(), `PREPARE TRANSACTION 'second'`).Close())
+	db.Query(`COMMIT PREPARED 'first'`)
+	db.Query(`COMMIT PREPARED 'second'`)
+	require.Equal(t, "1 2", db.Query(waitingOrder))
+}

@@ -23,14 +23,15 @@ func TestAWriterCannotBorrowTheTriggersRole(t *testing.T) {
 	run := func(sql string) error { return app.Exec(t.Context(), sql).Close() }
 
 	for _, signature := range []string{
-		"format(text, regclass)", "to_regclass(varchar)", "to_regclass(text)", "pg_get_userbyid(oid)", "pg_advisory_xact_lock(int, int)",
+		"to_regclass(varchar)", "to_regclass(text)", "pg_get_userbyid(oid)", "pg_advisory_xact_lock(int, int)",
 		"pg_get_serial_sequence(text, name)", "nextval(regclass)", "setval(regclass, bigint)", "max(bigint)", "clock_timestamp()",
 	} {
 		require.NoError(t, run(`CREATE FUNCTION public.`+signature+` RETURNS boolean LANGUAGE sql AS 'SELECT public.borrow()'`))
 	}
-	for _, types := range [][2]string{{"oid", "oid"}, {"oid", "regclass"}, {"regclass", "oid"}, {"name", "name"}, {"tid", "tid"}, {"bigint", "int"}, {"bigint", "bigint"}} {
+	for _, types := range [][2]string{{"oid", "oid"}, {"oid", "regclass"}, {"regclass", "oid"}, {"name", "name"}, {"tid", "tid"}, {"bigint", "int"}, {"bigint", "bigint"}, {"text", "text"}} {
 		require.NoError(t, run(fmt.Sprintf(`CREATE FUNCTION compare(%[1]s, %[2]s) RETURNS boolean LANGUAGE sql AS 'SELECT public.borrow()';
 			CREATE OPERATOR public.= (LEFTARG = %[1]s, RIGHTARG = %[2]s, FUNCTION = compare);
+			CREATE OPERATOR public.|| (LEFTARG = %[1]s, RIGHTARG = %[2]s, FUNCTION = compare);
 			CREATE OPERATOR public.< (LEFTARG = %[1]s, RIGHTARG = %[2]s, FUNCTION = compare)`, types[0], types[1])))
 	}
 	require.NoError(t, run(`CREATE TEMP VIEW pg_class AS SELECT 0::oid AS oid, 0::oid AS relowner WHERE public.borrow();

@@ -11,7 +11,7 @@ GRANT EXECUTE ON FUNCTION {utf8} TO PUBLIC;
 
 -- Gives a row its id at the commit, when its transaction holds all of its
 -- locks. It runs as its owner, so that writers only need INSERT. Each call has
--- exact types or a schema, so that no other role's function can be chosen.
+-- exact types, so that no other role's function can be chosen.
 -- Without enable_seqscan, a plan from an empty table would scan a backlog.
 CREATE FUNCTION {order}() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER
@@ -27,19 +27,19 @@ BEGIN
         PERFORM FROM pg_class
         WHERE oid = TG_RELID AND pg_get_userbyid(relowner) = current_user;
         IF NOT FOUND THEN
-            RAISE '% must have the same owner as its trigger''s function',
-                outbox;
+            RAISE USING MESSAGE = outbox::text
+                || ' must have the same owner as its trigger''s function';
         END IF;
     END IF;
 
     -- A negative id means that the sequence is new, as after logical
     -- replication. One transaction then moves it past all rows.
     IF NEW.id < 0 THEN
-        PERFORM pg_advisory_xact_lock(1869505381, -1);
         ids := pg_get_serial_sequence(outbox::text, 'id');
         IF nextval(ids) < 0 THEN
-            EXECUTE pg_catalog.format(
-                'SELECT setval($1, greatest(max(id), 0)) FROM %s', outbox)
+            PERFORM pg_advisory_xact_lock(1869505381, -1);
+            EXECUTE 'SELECT setval($1, greatest(max(id), 0)) FROM '
+                || outbox::text || ' HAVING nextval($1) < 0'
             USING ids;
         END IF;
     END IF;
@@ -54,9 +54,8 @@ BEGIN
         END IF;
     END IF;
     -- The row's own transaction has changed it, or the table has another name.
-    EXECUTE pg_catalog.format(
-        'UPDATE %s SET id = DEFAULT, inserted_at = clock_timestamp()
-        WHERE id = $1', outbox)
+    EXECUTE 'UPDATE ' || outbox::text
+        || ' SET id = DEFAULT, inserted_at = clock_timestamp() WHERE id = $1'
     USING NEW.id;
     RETURN NULL;
 END $$;

@@ -111,9 +111,9 @@ func decodeRow(values [][]byte) Row {
 	}
 }
 
-// MayHaveRows reports whether a transaction could find rows in the outbox, or an error. It needs an earlier
-// transaction, but runs outside of one. It only locks the outbox, so it can't deadlock with a migration.
-func (o *Outbox) MayHaveRows(ctx context.Context) (bool, error) {
+// IsEmpty reports whether no row waits in the outbox. After an error, it returns false, and leaves the error to the next
+// transaction. It needs an earlier one, but runs outside of it. It only locks the outbox, so it can't deadlock with a migration.
+func (o *Outbox) IsEmpty(ctx context.Context) bool {
 	// A policy would hide the rows from this statement.
 	sql := `SELECT WHERE ` + firstWaiting + ` IS NOT NULL OR row_security_active({'outbox'})`
 	if o.isSerializable {
@@ -122,7 +122,8 @@ func (o *Outbox) MayHaveRows(ctx context.Context) (bool, error) {
 	}
 	results, err := o.conn.Exec(ctx, o.fill(sql)).ReadAll()
 	if err != nil {
-		return false, o.failToRelay(err)
+		o.Close()
+		return false
 	}
-	return len(results[len(results)-1].Rows) > 0, nil
+	return len(results[len(results)-1].Rows) == 0
 }

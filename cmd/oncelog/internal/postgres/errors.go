@@ -93,6 +93,7 @@ var causes = map[string]cause{
 // The codes that get a message or a treatment of their own.
 const (
 	protocolViolation = "08P01"
+	untranslatable    = "22P05"
 	nullViolation     = "23502"
 	checkViolation    = "23514"
 	wrongUser         = "28000"
@@ -174,6 +175,9 @@ func MayPass(err error) bool {
 
 // IsForbidden reports whether an error means that the role lacks a privilege.
 func IsForbidden(err error) bool { return codeOf(err) == noPermission }
+
+// IsBadEscape reports whether an error means that the server can't convert an escape in JSON, such as \u0000.
+func IsBadEscape(err error) bool { return codeOf(err) == untranslatable }
 
 func isUnknownHost(err error) bool {
 	failed, ok := errors.AsType[*net.DNSError](err)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,18 @@ func eventOf(row *outbox.Row) (oncelog.Event, error) {
 		return oncelog.Event{}, oncelog.ErrTooLarge
 	}
 	return wire.Checked(row.Event)
+}
+
+// blameZeros gives the stored rows with \u0000 an error, and reports whether there are any. The user may have an index
+// on the payloads of the sent rows, and such a row would then block the outbox.
+func (b *batch) blameZeros() (found bool) {
+	for _, row := range b.rows {
+		if row.Error == "" && row.Position > 0 && bytes.Contains(row.Event.Payload, []byte(`\u0000`)) {
+			row.Error = zeroReason(row.Position)
+			found = true
+		}
+	}
+	return found
 }
 
 // isLarge reports whether the batch is probably part of a backlog.

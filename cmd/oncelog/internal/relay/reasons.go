@@ -59,6 +59,12 @@ func proxyReason(bytes int) string {
 	return reason("too_large", problem, "raise the proxy's limit or shorten the payload")
 }
 
+// zeroReason returns the reason for a row that the database can't keep among the sent rows.
+func zeroReason(position uint64) string {
+	problem := fmt.Sprintf(`the event is stored at position %d, but an index or a trigger of the sent rows rejects its \u0000`, position)
+	return reason("not_kept", problem, "delete the row, or drop that index or trigger")
+}
+
 // receiptReason returns the reason for a row whose event isn't in the log despite a receipt, or "".
 func receiptReason(r oncelog.Receipt) string {
 	const remedy = "delete the row, or give it another event_id if it's a new event"

@@ -44,6 +44,9 @@ const (
 	transactionTimeout = 15 * time.Second
 )
 
+// peekTimeout is short, because only a transaction can name a lock as the cause of a wait.
+const peekTimeout = 2 * time.Second
+
 // These are the times from the start of one poll to the next.
 const (
 	busyInterval = 25 * time.Millisecond
@@ -114,11 +117,13 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer r.outbox.Close()
 	defer r.abandon()
 	for backoff := busyInterval; ; {
-		begun := time.Now()
+		begun, wasPending := time.Now(), r.pending != nil
 		interval, err := r.round(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil
+		case err == nil && r.pending != nil && !wasPending:
+			// The round has only started a request, so an earlier failure may not be over.
 		case err == nil:
 			r.reportSuccess()
 			backoff = busyInterval
@@ -200,14 +205,13 @@ func (r *Relay) round(ctx context.Context) (interval time.Duration, err error) {
 
 // peek finds out whether the outbox is still empty, which takes one statement instead of a transaction.
 func (r *Relay) peek(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
 	begun := time.Now()
-	mayHaveRows, err := r.outbox.MayHaveRows(ctx)
-	if err != nil {
-		return err
+	r.isEmpty = r.outbox.IsEmpty(ctx)
+	if !r.isEmpty {
+		return nil
 	}
-	r.isEmpty = !mayHaveRows
 	return r.explainSlowPoll(ctx, time.Since(begun))
 }
 
@@ -285,6 +289,12 @@ func (r *Relay) deliver(ctx context.Context, b *batch) error {
 // finish records the outcomes of a batch, and then returns its request's failure.
 func (r *Relay) finish(ctx context.Context, b *batch, failure error) error {
 	finished, err := r.outbox.Finish(ctx, b.state, b.read)
+	if postgres.IsBadEscape(err) && b.blameZeros() {
+		err = r.transact(ctx, func(ctx context.Context, _ outbox.State) (err error) {
+			finished, err = r.outbox.Finish(ctx, b.state, b.read)
+			return err
+		})
+	}
 	if err != nil {
 		return err
 	}

@@ -155,3 +155,10 @@ func (l *lonely) putUntracked(s oncelog.ConsumerSettings) {
 	_, err := l.operate(l.t.Context(), raftfsm.NewPutConsumer(consumer.Put{Name: "c", Settings: s}))
 	require.NoError(l.t, err)
 }
+
+func (l *lonely) seek(after uint64) oncelog.Consumer {
+	l.t.Helper()
+	c, err := l.SeekConsumer(l.t.Context(), "c", after)
+	require.NoError(l.t, err)
+	return c
+}

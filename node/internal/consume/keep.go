@@ -22,6 +22,9 @@ func (k *Keeper) keep(ctx context.Context, name string, a wire.Ack) (wire.Acked,
 		}
 		// The last round has replaced the claim, or an earlier request whose response was lost.
 		if number := replacementOf(c, &a); number > 0 {
+			if err := k.checkReplacement(ctx, c, c.Claim(number), &a); err != nil {
+				return wire.Acked{}, err
+			}
 			return k.ack(ctx, name, wire.Ack{Claim: number, Through: a.Through})
 		}
 		operations, err := k.planReplacement(ctx, state, c, &a)
@@ -46,7 +49,7 @@ func (k *Keeper) keep(ctx context.Context, name string, a wire.Ack) (wire.Acked,
 	}
 }
 
-// replacementOf returns the number of the claim that has replaced the claim of an ack, or 0.
+// replacementOf returns the number of the claim that seems to have replaced the claim of an ack, or 0.
 func replacementOf(c *consumer.Consumer, a *wire.Ack) uint64 {
 	number := claimOf(c, a.Member)
 	if number <= a.Claim || c.Claim(a.Claim) != nil || len(c.Claim(number).Redeliveries) > 0 {
@@ -58,6 +61,27 @@ func replacementOf(c *consumer.Consumer, a *wire.Ack) uint64 {
 		}
 	}
 	return number
+}
+
+// checkReplacement returns [oncelog.ErrClaimLost] if a claim has an open event that the ack reports as done. A real
+// replacement has none, because it was granted together with the ack. So the worker has made this claim after the
+// consumer was moved back, and the ack would skip its events.
+func (k *Keeper) checkReplacement(ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack) error {
+	// Such an ack would have left nothing to replace. The read below misses that if retention has removed the events.
+	if a.Through >= claim.Through {
+		return oncelog.ErrClaimLost
+	}
+	renewal := &wire.Ack{Claim: claim.Number}
+	defer k.renewDuring(ctx, c.Name, renewal)()
+	lanes, _, err := k.claimed(ctx, c, claim, renewal)
+	if err != nil {
+		return err
+	}
+	isReported := func(id uint64) bool { return id <= a.Through || slices.Contains(a.Events, id) }
+	if slices.ContainsFunc(slices.Concat(lanes...), isReported) {
+		return oncelog.ErrClaimLost
+	}
+	return nil
 }
 
 // planReplacement returns the operations that apply an ack and replace its claim. It returns nil if

@@ -191,3 +191,63 @@ func TestEventsFromBeforeARecoveryAreMarked(t *testing.T) {
 		require.Equal(t, e.ID <= 6, e.Redelivered, e.ID)
 	}
 }
+
+// The worker's new claim has only kept lanes, so it looks like the replacement that the late request asks for.
+func TestALateKeepSkipsNothingAfterTheConsumerWentBack(t *testing.T) {
+	t.Parallel()
+	seek := func(k *lonely) { k.seek(0) }
+	recreate := func(k *lonely) {
+		require.NoError(k.t, k.RemoveConsumer(k.t.Context(), "c"))
+		k.put(oncelog.ConsumerSettings{Lanes: 1})
+	}
+	for name, c := range map[string]struct {
+		goBack func(*lonely)
+		late   wire.Ack
+		limit  int
+	}{
+		"through is within the new claim": {seek, wire.Ack{Through: 4}, 6},
+		"through is after the new claim":  {seek, wire.Ack{Through: 4}, 2},
+		"the ack only lists events":       {seek, wire.Ack{Events: []uint64{1, 2}}, 6},
+		"the consumer was created again":  {recreate, wire.Ack{Through: 4}, 6},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			k := newKeeper(t)
+			k.publish(slices.Repeat([]string{"a"}, 6)...)
+			k.put(oncelog.ConsumerSettings{Lanes: 1})
+			c.late.Claim, c.late.Keep, c.late.Member = k.claimAs("m", 0).Claim, []int{0}, "m"
+			c.goBack(k)
+			again := k.claimAs("m", c.limit)
+
+			_, err := k.Ack(t.Context(), "c", c.late)
+			require.ErrorIs(t, err, oncelog.ErrClaimLost)
+			require.EqualValues(t, 6, k.state().Lag)
+			require.Equal(t, c.limit, k.mustAck(wire.Ack{Claim: again.Claim}).Left, "the new claim is untouched")
+		})
+	}
+}
+
+func TestALateKeepDoesNotFinishEventsThatRetentionHasRemoved(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t)
+	for range 4 {
+		k.publish("a")
+	}
+	k.put(oncelog.ConsumerSettings{Lanes: 1})
+	late := wire.Ack{Claim: k.claimAs("m", 0).Claim, Through: 3, Keep: []int{0}, Member: "m"}
+	k.seek(0)
+	k.claimAs("m", 2)
+	k.trim("a")
+	_, err := k.Ack(t.Context(), "c", late)
+	require.ErrorIs(t, err, oncelog.ErrClaimLost)
+}
+
+func TestARepeatedKeepWithThroughFindsItsReplacement(t *testing.T) {
+	t.Parallel()
+	k := withThreeLanes(t, 0)
+	got := k.claimAs("m", 0)
+	keep := wire.Ack{Claim: got.Claim, Through: 3, Events: []uint64{1, 2, 3}, Keep: []int{got.Events[3].Lane}, Member: "m"}
+	kept := k.mustAck(keep)
+	require.Greater(t, kept.Claim, got.Claim)
+	require.Equal(t, kept, k.mustAck(keep))
+}

@@ -253,8 +253,8 @@ func (k *Keeper) PutConsumer(
 	}
 }
 
-// guardOf returns an operation that fails its batch if an existing consumer was removed, or got another selection. A
-// change that was planned for that consumer has no start, so it would create a consumer at position 0.
+// guardOf returns an operation that fails its batch if an existing consumer was removed, or got another selection.
+// Settings that were planned for that consumer have no start, so they would create a consumer at position 0.
 func guardOf(existing *consumer.Consumer) []raftfsm.Operation {
 	if existing == nil {
 		return nil
@@ -386,23 +386,6 @@ func (k *Keeper) RemoveConsumer(ctx context.Context, name string) error {
 	}
 	_, err := k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name}))
 	return err
-}
-
-// SeekConsumer moves a consumer to another position and ends its claims.
-func (k *Keeper) SeekConsumer(ctx context.Context, name string, after uint64) (oncelog.Consumer, error) {
-	_, c, err := k.find(ctx, name, true)
-	if err != nil {
-		return oncelog.Consumer{}, err
-	}
-	after, whole, err := k.start(ctx, after, c.Settings.Topics)
-	if err != nil {
-		return oncelog.Consumer{}, err
-	}
-	seek := consumer.Seek{Name: name, After: after, Whole: whole}
-	if _, err := k.propose(ctx, name, raftfsm.NewSeekConsumer(seek)); err != nil {
-		return oncelog.Consumer{}, err
-	}
-	return k.Consumer(ctx, name)
 }
 
 // DeadLetters returns up to limit dead letters with positions above after.

@@ -25,7 +25,9 @@ ID is a position: the consumer continues after this event. With 0, it starts at
 the oldest event that is left. With last, it skips all stored events.
 
 With a time, or a duration such as 2h for two hours ago, it continues at its
-first event with that timestamp or a later one. A number is always a position.`,
+first event with that timestamp or a later one. A number is always a position.
+
+Events that the consumer will deliver again are no longer dead letters.`,
 		Example: `  oncelog consumers seek mailer 40000
   oncelog consumers seek mailer last
   oncelog consumers seek mailer 2026-12-01T09:00:00Z`,

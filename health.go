@@ -5,7 +5,7 @@ package oncelog
 type Health struct {
 	Tone Tone
 	// Text is the headline: how many nodes are running, who leads, how many failures the cluster
-	// survives, and which consumer is stuck.
+	// survives, and which consumer is stuck or has dead letters.
 	Text string
 	// Advice is what to do next. If nothing is wrong, it explains how we know that.
 	Advice string

@@ -52,6 +52,7 @@ func Of(f *oncelog.Frame) oncelog.Health {
 	h.Advice += endings(f)
 	h = withBackup(h, f.Cluster.Backup)
 	h = withLostChanges(h, f.Cluster.LostChanges)
+	h = withDeadLetters(h, f.Consumers)
 	return withConsumers(h, f.Consumers)
 }
 
@@ -452,6 +453,23 @@ func plural[T any](members []T, one, many string) string {
 		return one
 	}
 	return many
+}
+
+// withDeadLetters adds the consumers that have dead letters. It names the first one, and counts the others.
+func withDeadLetters(h oncelog.Health, consumers []oncelog.Consumer) oncelog.Health {
+	// A blocked consumer already gets more urgent advice.
+	dead := slices.DeleteFunc(slices.Clone(consumers), func(c oncelog.Consumer) bool { return c.Dead == 0 || c.Blocked != "" })
+	if len(dead) == 0 || h.Tone == oncelog.Bad {
+		return h
+	}
+	first := &dead[0]
+	text := fmt.Sprintf("The consumer %s has %s.", first.Name, english.Count(first.Dead, "dead letter"))
+	if len(dead) > 1 {
+		text = fmt.Sprintf("The consumer %s and %s have dead letters.", first.Name, english.Count(len(dead)-1, "other"))
+	}
+	advice := fmt.Sprintf(`"oncelog consumers dead %s" lists the dead letters with their reasons. `+
+		`Process them with "oncelog consume %[1]s --dead -- COMMAND", or remove them.`, first.Name)
+	return oncelog.Health{Tone: oncelog.Care, Text: sentences(h.Text, text), Advice: sentences(h.Advice, advice)}
 }
 
 // withConsumers adds the consumers that are stuck or blocked to the health of a cluster. It

@@ -309,6 +309,13 @@ groups:
           summary: "Events of the consumer {{ $labels.consumer }} keep failing"
           do: '"oncelog consumers show {{ $labels.consumer }}" lists the events with their reasons. Fix the cause: the consumer keeps retrying them.'
           runbook: troubleshooting.md#events-keep-failing
+      - alert: OncelogDeadLetters
+        expr: max by (job, consumer) (oncelog_consumer_dead_letters and on (job, instance) oncelog_raft_is_leader == 1) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "The consumer {{ $labels.consumer }} has dead letters"
+          do: '"oncelog consumers dead {{ $labels.consumer }}" lists them with their reasons. Fix the cause, and process them with "oncelog consume {{ $labels.consumer }} --dead -- COMMAND", or remove them.'
+          runbook: troubleshooting.md#a-consumer-has-dead-letters
       - alert: OncelogConsumerBlocked
         expr: max by (job, consumer) (oncelog_consumer_blocked and on (job, instance) oncelog_raft_is_leader == 1) == 1
         for: 1m

@@ -230,6 +230,21 @@ tests:
       - eval_time: 13m
         alertname: OncelogConsumerBlocked
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, consumer: crm }, exp_annotations: { summary: 'The consumer crm hands out no more events', do: 'It has too many dead letters, or retention has removed its next events. "oncelog status" shows which, and what to run.', runbook: troubleshooting.md#a-consumer-falls-behind } }]
+  # The mailer has dead letters after the 5th minute, until the 30th. The follower is cut off, so it never learns that.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_raft_is_leader{job="o",instance="n1"}', values: '1x60' }
+      - { series: 'oncelog_raft_is_leader{job="o",instance="n2"}', values: '0x60' }
+      - { series: 'oncelog_consumer_dead_letters{job="o",instance="n1",consumer="mailer"}', values: '0x5 1x24 0x30' }
+      - { series: 'oncelog_consumer_dead_letters{job="o",instance="n2",consumer="mailer"}', values: '0x5 1x55' }
+      - { series: 'oncelog_consumer_dead_letters{job="o",instance="n1",consumer="crm"}', values: '0x60' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OncelogDeadLetters }
+      - eval_time: 6m
+        alertname: OncelogDeadLetters
+        exp_alerts: &dead [{ exp_labels: { severity: ticket, job: o, consumer: mailer }, exp_annotations: { summary: The consumer mailer has dead letters, do: '"oncelog consumers dead mailer" lists them with their reasons. Fix the cause, and process them with "oncelog consume mailer --dead -- COMMAND", or remove them.', runbook: troubleshooting.md#a-consumer-has-dead-letters } }]
+      - { eval_time: 30m, alertname: OncelogDeadLetters, exp_alerts: *dead }
+      - { eval_time: 31m, alertname: OncelogDeadLetters }
   # The mailer's events fail after the 5th minute, until the 40th. The crm's event succeeds after two minutes, and the next
   # one fails. The hooks are a new consumer. The leader changes in the 20th minute.
   - interval: 1m

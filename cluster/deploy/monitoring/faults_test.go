@@ -2,6 +2,7 @@ package monitoring_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -77,12 +79,6 @@ func TestAConsumerThatRetentionHasOvertakenRaisesAnAlert(t *testing.T) {
 	var overtaken, moved sample
 	var before, after oncelog.Health
 	withNode(t, func(t *testing.T, n *scraped) {
-		health := func() oncelog.Health {
-			time.Sleep(5 * time.Second)
-			view, err := n.log.Cluster(t.Context())
-			require.NoError(t, err)
-			return view.Health
-		}
 		_, err := n.log.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
 		require.NoError(t, err)
 		n.publish(4)
@@ -90,11 +86,11 @@ func TestAConsumerThatRetentionHasOvertakenRaisesAnAlert(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		claim := n.send(n.token("worker", access.Consume, time.Hour), http.MethodPost, "/consumers/mailer/claim", `{"member":"m"}`)
 		require.Equal(t, http.StatusGone, claim.Code)
-		before = health() // it must not depend on a scrape
+		before = n.health() // it must not depend on a scrape
 		overtaken = n.sample()
 		_, err = n.log.SeekConsumer(t.Context(), "mailer", 0)
 		require.NoError(t, err)
-		after = health()
+		after = n.health()
 		moved = n.sample()
 	})
 	requireAlerts(t, overtaken, overtaken, 20*time.Minute, `{alertname="OncelogConsumerBlocked",consumer="mailer"}`)
@@ -102,6 +98,42 @@ func TestAConsumerThatRetentionHasOvertakenRaisesAnAlert(t *testing.T) {
 	require.Equal(t, oncelog.Care, before.Tone)
 	require.Contains(t, before.Advice, `"oncelog consumers seek mailer 0"`)
 	require.Equal(t, oncelog.Good, after.Tone)
+}
+
+func TestADeadLetterRaisesAnAlertUntilItIsGone(t *testing.T) {
+	t.Parallel()
+	var dead, removed sample
+	var before, after oncelog.Health
+	withNode(t, func(t *testing.T, n *scraped) {
+		mailer, err := n.log.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
+		require.NoError(t, err)
+		n.publish(1)
+		for claim, err := range mailer.Claims(t.Context(), 1) {
+			require.NoError(t, err)
+			claim.Fail(1, oncelog.GiveUp(errors.New("no such address")))
+			claim.Done()
+			break
+		}
+		before = n.health()
+		dead = n.sample()
+		require.NoError(t, n.log.RemoveDeadLetter(t.Context(), "mailer", 1))
+		after = n.health()
+		removed = n.sample()
+	})
+	assert.Equal(t, oncelog.Care, before.Tone)
+	assert.Contains(t, before.Text, "The consumer mailer has 1 dead letter.")
+	assert.Contains(t, before.Advice, `"oncelog consumers dead mailer"`)
+	assert.Equal(t, oncelog.Good, after.Tone)
+	requireAlerts(t, dead, dead, 20*time.Minute, `{alertname="OncelogDeadLetters",consumer="mailer"}`)
+	requireAlerts(t, removed, removed, 20*time.Minute)
+}
+
+// health returns the health once the node has had time to look at its consumers.
+func (n *scraped) health() oncelog.Health {
+	time.Sleep(5 * time.Second)
+	view, err := n.log.Cluster(n.t.Context())
+	require.NoError(n.t, err)
+	return view.Health
 }
 
 // scraped is a single node with tokens and backups, on virtual time.

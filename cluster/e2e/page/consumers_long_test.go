@@ -70,10 +70,13 @@ func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
 	page.Click("Skip")
 	page.Await(browsertest.Text("#consumer .failures"), "")
 	require.Zero(t, state().Failing)
+	page.Await(browsertest.Text("#verdict"), `.*The consumer invoicing has 1 dead letter\.`)
+	page.Await(browsertest.Text("#advice a"), "Open invoicing")
 
 	for claim, err := range consumer.Claims(t.Context(), 10) {
 		require.NoError(t, err)
 		require.EqualValues(t, 3, claim.Events[0].ID, "the consumer continues after the skipped event")
+		page.Await(browsertest.Text("#consumer p"), "It has stopped retrying 1 event.")
 		page.TabTo("Remove event 1 for invoicing")
 		page.Press(kb.Enter)
 		page.TabTo("Remove")

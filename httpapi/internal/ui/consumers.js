@@ -69,8 +69,8 @@ function stateOf({ name, blocked, stuck, failing, waiting = 0, lag, dead, asked_
   if (stuck) return { rank: 1, word: 'stuck', care: true, text: `Event ${whole(stuck)} has been failing for minutes${held}.` };
   if (failing) return { rank: 2, word: 'failing', care: true, text: `It's retrying ${several(failing, 'event')} after a failure${held}.` };
   if (lag && !asked && !claims?.length) return { rank: 3, word: 'no workers', text: 'Events are waiting, but no worker has asked for any in the last minute.' };
+  if (dead) return { rank: 4, word: 'dead letters', care: true, text: `It has stopped retrying ${several(dead, 'event')}.` };
   if (lag) return { rank: 5, word: 'working', text: 'Its workers are processing events.' };
-  if (dead) return { rank: 4, word: 'up to date', text: `It has processed all events, except for ${several(dead, 'dead letter')}.` };
   return { rank: 6, word: 'up to date', text: 'It has processed all events.' };
 }
 

@@ -12,8 +12,9 @@ export function showFrame(frame) {
   latest = frame;
   clearTimeout(moving);
   const { health } = frame.cluster;
-  const stuck = may('consume') && frame.consumers?.find((c) => c.stuck || c.blocked);
-  const link = stuck && h('a', { href: linkTo({ view: 'consumers', name: stuck.name }) }, `Open ${stuck.name}`);
+  const { consumers = [] } = frame;
+  const troubled = may('consume') && (consumers.find((c) => c.stuck || c.blocked) ?? consumers.find((c) => c.dead));
+  const link = troubled && h('a', { href: linkTo({ view: 'consumers', name: troubled.name }) }, `Open ${troubled.name}`);
   show({ ...health, advice: [health.advice, link && ' ', link] });
   put($('backup'), describeBackup(frame.cluster.backup));
 }

@@ -125,9 +125,9 @@ func (k *Keeper) FurthestBehind(ctx context.Context, n int) (first []oncelog.Con
 	return all[:min(n, len(all))], len(k.FSM.Consumers().All())
 }
 
-// sortByNeed sorts consumers into three groups: blocked consumers, consumers with failing events,
-// and the rest. Within a group, the longest wait comes first. Waits are compared in whole minutes,
-// because the order would otherwise keep changing.
+// sortByNeed sorts consumers into four groups: blocked consumers, consumers with failing events,
+// those with dead letters, and the rest. Within a group, the longest wait comes first. Waits are
+// compared in whole minutes, because the order would otherwise keep changing.
 func sortByNeed(all []oncelog.Consumer, now time.Time) {
 	group := func(c *oncelog.Consumer) int {
 		switch {
@@ -135,8 +135,10 @@ func sortByNeed(all []oncelog.Consumer, now time.Time) {
 			return 0
 		case c.Failing > 0:
 			return 1
+		case c.Dead > 0:
+			return 2
 		}
-		return 2
+		return 3
 	}
 	wait := func(c *oncelog.Consumer) time.Duration {
 		if c.Oldest.IsZero() {

@@ -17,6 +17,7 @@ func TestConsumersThatNeedSomebodyAreFirst(t *testing.T) {
 	all := []oncelog.Consumer{
 		{Name: "busy", Oldest: now.Add(-time.Second)},
 		{Name: "idle"},
+		{Name: "dead", Dead: 1},
 		{Name: "failing", Failing: 1, Oldest: now.Add(-time.Second)},
 		{Name: "later", Oldest: now.Add(-2 * time.Minute)},
 		{Name: "slow", Oldest: now.Add(-time.Hour)},
@@ -27,7 +28,7 @@ func TestConsumersThatNeedSomebodyAreFirst(t *testing.T) {
 	for _, c := range all {
 		names = append(names, c.Name)
 	}
-	require.Equal(t, []string{"stuck", "failing", "slow", "later", "busy", "idle"}, names)
+	require.Equal(t, []string{"stuck", "failing", "dead", "slow", "later", "busy", "idle"}, names)
 }
 
 // A consumer can be moved or shown no matter how long counting its backlog takes. Each response

@@ -60,9 +60,22 @@ func heldLanes(c *consumer.Consumer) map[int]uint64 {
 	return held
 }
 
-// Stuck returns the consumers that are stuck or blocked, as far as this node knows. It never waits,
+// Troubled returns the consumers that are stuck or blocked, followed by the others that have dead letters. The latter
+// only have their name and that number, because dead letters can stay for weeks, and need no count of the lag.
+func (k *Keeper) Troubled() []oncelog.Consumer {
+	troubled := k.stuck()
+	for _, c := range k.FSM.Consumers().All() {
+		isListed := func(other oncelog.Consumer) bool { return other.Name == c.Name }
+		if len(c.Dead) > 0 && !slices.ContainsFunc(troubled, isListed) {
+			troubled = append(troubled, oncelog.Consumer{Name: c.Name, Dead: len(c.Dead)})
+		}
+	}
+	return troubled
+}
+
+// stuck returns the consumers that are stuck or blocked, as far as this node knows. It never waits,
 // and counts events only while some consumer has failing events or is blocked.
-func (k *Keeper) Stuck() []oncelog.Consumer {
+func (k *Keeper) stuck() []oncelog.Consumer {
 	mayBeStuck := func(c *consumer.Consumer) bool { return len(c.Failing) > 0 || c.IsBlocked() }
 	// The measurements are for the next call.
 	switch all := k.FSM.Consumers().All(); {

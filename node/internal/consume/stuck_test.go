@@ -36,7 +36,7 @@ func TestAStuckConsumerShowsWhatWaits(t *testing.T) {
 	k.put(oncelog.ConsumerSettings{Topics: []string{"order*"}, Key: "source"})
 	k.publish("order")
 	number, ids := k.claim(wire.ClaimRequest{})
-	require.Empty(t, k.Stuck())
+	require.Empty(t, k.Troubled())
 	k.fail(number, ids)
 
 	settings := k.state().ConsumerSettings
@@ -51,10 +51,10 @@ func TestAStuckConsumerShowsWhatWaits(t *testing.T) {
 	require.EqualValues(t, 1, c.Stuck)
 	require.EqualValues(t, 150, c.Waiting, "only the events in the lane of the failing one")
 	require.EqualValues(t, 150, c.Failures[0].Waiting)
-	require.Len(t, k.Stuck(), 1)
+	require.Len(t, k.Troubled(), 1)
 
 	require.NoError(t, k.RemoveDeadLetter(t.Context(), "c", 1))
-	require.Empty(t, k.Stuck())
+	require.Empty(t, k.Troubled())
 	c = k.state()
 	require.Zero(t, c.Stuck)
 	require.Zero(t, c.Waiting)
@@ -88,4 +88,13 @@ func TestAConsumerIsBlockedExactlyIfItsClaimsMissRemovedEvents(t *testing.T) {
 	c, err = k.SeekConsumer(t.Context(), "c", 0)
 	require.NoError(t, err)
 	require.Empty(t, c.Blocked)
+}
+
+func TestDeadLettersAreReportedWithoutCountingEvents(t *testing.T) {
+	t.Parallel()
+	k := withDeadLetters(t)
+	clear(k.lags)
+	require.Equal(t, []oncelog.Consumer{{Name: "c", Dead: 4}}, k.Troubled())
+	k.Stop()
+	require.Empty(t, k.lags)
 }

@@ -36,8 +36,8 @@ type Config struct {
 	// Stats returns this node's statistics with the largest topics only, and the total number of
 	// topics.
 	Stats func() (oncelog.Stats, int)
-	// Stuck returns the consumers that are stuck, for the health of a frame. It may be nil.
-	Stuck func() []oncelog.Consumer
+	// Troubled returns the consumers that are stuck or have dead letters, for the health of a frame. It may be nil.
+	Troubled func() []oncelog.Consumer
 	// LeaderChanged returns a channel that is closed at the next change of leader.
 	LeaderChanged func() <-chan struct{}
 	// MembersChanged receives a value after gossip has seen a change.
@@ -136,8 +136,8 @@ func (m *Monitor) look(ctx context.Context) time.Duration {
 	f.AgreedEvents = m.agreement.events
 	f.Differences = m.agreement.differences
 	f.Differ = m.agreement.agreed < m.agreement.compared // the digests differed at the last comparison
-	if m.Stuck != nil {
-		f.Consumers = m.Stuck()
+	if m.Troubled != nil {
+		f.Consumers = m.Troubled()
 	}
 	f.Cluster.Health = health.Of(f)
 	m.tell(changes)

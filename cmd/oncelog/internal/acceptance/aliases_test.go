@@ -90,7 +90,7 @@ func TestSeekToATime(t *testing.T) {
 		"2000-01-01":                          "after event 0, and has 4 to do",
 		"2200-01-01":                          "after event 5, and has 0 to do",
 	} {
-		require.Contains(t, good(t, "", "consumers", "seek", "mailer", at, target), want, at)
+		require.Contains(t, good(t, "", "consumers", "seek", "mailer", at, "--yes", target), want, at)
 	}
 }
 

@@ -96,7 +96,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"consumers dead", "mailer " + target},
 		{"consumers dead remove", "mailer 1 2 " + target},
 		{"consumers seek", "mailer 0 " + target},
-		{"consumers remove", "mailer " + target},
+		{"consumers remove", "mailer --yes " + target},
 		{"retention set", "a --max-age 9999d " + target},
 		{"retention", target},
 		{"retention confirm", target},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
@@ -275,4 +276,27 @@ func TestConsumeAsksOnATerminal(t *testing.T) {
 	piped.Find(t, "a/1") // A program reads the events, so nobody is asked.
 	stop()
 	require.Equal(t, cli.ExitGood, <-ended)
+}
+
+func TestSeekAsksOnATerminal(t *testing.T) {
+	t.Parallel()
+	url, log := startNode(t)
+	good(t, someEvents, "publish", "--targets", url)
+	_, err := log.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
+	require.NoError(t, err)
+	tty, shown := openTerminal(t)
+	ended := make(chan int, 1)
+	for _, c := range []struct {
+		answer, reply string
+		status        int
+	}{{"n\n", "nothing has changed", cli.ExitFailed}, {"y\n", "has 0 to do", cli.ExitGood}} {
+		go func() {
+			ended <- command.Run(t.Context(), []string{"consumers", "seek", "mailer", "last", "--targets", url}, tty, tty, tty)
+		}()
+		require.Contains(t, readUntil(t, shown, "[y/N]"), "This skips the 3 events")
+		_, err := shown.WriteString(c.answer)
+		require.NoError(t, err)
+		readUntil(t, shown, c.reply)
+		require.Equal(t, c.status, <-ended)
+	}
 }

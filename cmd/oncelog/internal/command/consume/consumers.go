@@ -253,21 +253,6 @@ func printFailures(c *console.Console, s *oncelog.Consumer) {
 	c.Print("\nTo skip one, run \"oncelog consumers dead remove %s ID\".", s.Name)
 }
 
-func newConsumersRemove(c *console.Console) *cobra.Command {
-	var q cli.ClientOptions
-	return consumerCommand(&q, &cobra.Command{
-		Use:   "remove NAME",
-		Short: "Remove a consumer with its position and dead letters",
-		Args:  cli.MaxArgs(1),
-	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
-		if err := log.RemoveConsumer(ctx, name); err != nil {
-			return err
-		}
-		cli.ShowRemoved(c, q.Output, map[string]any{"name": name}, "%s is removed", name)
-		return nil
-	})
-}
-
 // consumerCommand is command for a consumer, whose name is the first argument. ask gets the others.
 func consumerCommand(
 	q *cli.ClientOptions, cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error,

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -16,7 +17,8 @@ import (
 
 func newConsumersSeek(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	return consumerCommand(&q, &cobra.Command{
+	var asking cli.Confirmation
+	cmd := consumerCommand(&q, &cobra.Command{
 		Use:   "seek NAME ID|last|TIME",
 		Short: "Move a consumer to another position, to repeat or skip events",
 		Long: `Move a consumer to another position, to repeat or skip events.
@@ -27,7 +29,10 @@ the oldest event that is left. With last, it skips all stored events.
 With a time, or a duration such as 2h for two hours ago, it continues at its
 first event with that timestamp or a later one. A number is always a position.
 
-Events that the consumer will deliver again are no longer dead letters.`,
+Events that the consumer will deliver again are no longer dead letters.
+
+If the consumer would skip events that it still has to do, the command asks
+first. Without a terminal, it then needs --yes.`,
 		Example: `  oncelog consumers seek mailer 40000
   oncelog consumers seek mailer last
   oncelog consumers seek mailer 2026-12-01T09:00:00Z`,
@@ -40,7 +45,16 @@ Events that the consumer will deliver again are no longer dead letters.`,
 		if err != nil {
 			return err
 		}
-		s, err := log.SeekConsumer(ctx, name, after)
+		s, err := log.ConsumerState(ctx, name)
+		if err != nil {
+			return err
+		}
+		if s.Lag > 0 && after > s.Done {
+			if err := asking.Confirm(ctx, c, skipWarning(&s, after)); err != nil {
+				return err
+			}
+		}
+		s, err = log.SeekConsumer(ctx, name, after)
 		if err != nil {
 			return err
 		}
@@ -50,6 +64,16 @@ Events that the consumer will deliver again are no longer dead letters.`,
 		c.Print("%s continues after event %d, and has %s to do", name, s.Done, lagText(s.Lag))
 		return nil
 	})
+	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	return cmd
+}
+
+// skipWarning names the work that a consumer skips if it continues after a later position.
+func skipWarning(s *oncelog.Consumer, after uint64) string {
+	if after == oncelog.Newest {
+		return fmt.Sprintf("This skips the %s that %s still has to do.", lagEvents(s.Lag), s.Name)
+	}
+	return fmt.Sprintf("%s still has %s to do, and this skips everything up to event %d.", s.Name, lagEvents(s.Lag), after)
 }
 
 // seekPosition returns the position that an argument of seek stands for.

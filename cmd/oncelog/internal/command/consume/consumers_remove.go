@@ -1,0 +1,58 @@
+package consume
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/english"
+)
+
+func newConsumersRemove(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	var asking cli.Confirmation
+	cmd := consumerCommand(&q, &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a consumer with its position and dead letters",
+		Long: `Remove a consumer with its position and dead letters.
+
+If the consumer has events to do or dead letters, the command asks first.
+Without a terminal, it then needs --yes.`,
+		Args: cli.MaxArgs(1),
+	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
+		s, err := log.ConsumerState(ctx, name)
+		if err != nil {
+			return err
+		}
+		if s.Lag > 0 || s.Dead > 0 {
+			if err := asking.Confirm(ctx, c, removalWarning(&s)); err != nil {
+				return err
+			}
+		}
+		if err := log.RemoveConsumer(ctx, name); err != nil {
+			return err
+		}
+		cli.ShowRemoved(c, q.Output, map[string]any{"name": name}, "%s is removed", name)
+		return nil
+	})
+	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	return cmd
+}
+
+// removalWarning names the work that is lost with a consumer.
+func removalWarning(s *oncelog.Consumer) string {
+	dead := english.Count(s.Dead, "dead letter")
+	if s.Lag == 0 {
+		return fmt.Sprintf("This drops the %s of %s.", dead, s.Name)
+	}
+	waiting := fmt.Sprintf("This drops the %s that %s still has to do", lagEvents(s.Lag), s.Name)
+	if s.Dead == 0 {
+		return waiting + "."
+	}
+	return fmt.Sprintf("%s, and its %s.", waiting, dead)
+}

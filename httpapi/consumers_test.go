@@ -308,6 +308,9 @@ func TestConsumersOfATokenWithTopics(t *testing.T) {
 	_, list := s.do("GET", "/consumers", token, "")
 	require.Contains(t, list, `"name":"own"`)
 	require.NotContains(t, list, `"name":"other"`)
+	_, reader := s.create(`{"name":"dashboard","can":["read"],"topics":["order","order.*"]}`)
+	_, readersList := s.do("GET", "/consumers", reader, "")
+	require.Equal(t, list, readersList)
 	_, list = s.do("GET", "/consumers", all, "")
 	require.Contains(t, list, `"name":"other"`)
 	for _, r := range [][3]string{

@@ -127,7 +127,7 @@ func (s *Server) newRoutes() []route {
 	routes = append(routes, s.shipperRoutes()...)
 	if s.cfg.Consumers != nil {
 		routes = append(routes, []route{
-			{"/consumers", consume.except(rights{"GET": {access.Consume, access.Define}}), methods{"GET": s.consumers}},
+			{"/consumers", consume.except(rights{"GET": {access.Consume, access.Read}}), methods{"GET": s.consumers}},
 			{"/consumers/{name}", consume.except(rights{"PUT": {access.Consume, access.Define}}), methods{
 				"GET": s.ofConsumer(s.consumer), "PUT": s.putConsumer, "DELETE": s.ofConsumer(s.removeConsumer),
 			}},

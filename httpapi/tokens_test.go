@@ -181,8 +181,12 @@ func TestPathsNeedARight(t *testing.T) {
 			if strings.HasPrefix(path, "/meters") && (method == "PUT" || method == "PATCH" || method == "DELETE") {
 				needed = "admin"
 			}
+			also := ""
+			if path == "/consumers" && method != "OPTIONS" {
+				needed, also = "read", "consume"
+			}
 			for right, token := range tokens {
-				may := needed == open || right == "admin" || strings.HasPrefix(needed, right)
+				may := needed == open || right == "admin" || right == also || strings.HasPrefix(needed, right)
 				res, text := request(t, s.trusted, method, s.url+target, token, "")
 				require.Equal(t, !may, res.StatusCode == http.StatusForbidden, "%s %s with a token that may %s: %s %s", method, path, right, res.Status, text)
 				require.Equal(t, !may, res.Header.Get("WWW-Authenticate") == `Bearer error="insufficient_scope"`)

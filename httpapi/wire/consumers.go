@@ -66,6 +66,7 @@ type consumerDocument struct {
 	Stuck            uint64                  `json:"stuck,omitzero"`
 	Waiting          uint64                  `json:"waiting,omitzero"`
 	Asked            *time.Time              `json:"asked_at,omitzero"`
+	LastDone         time.Time               `json:"last_done_at,omitzero"`
 	Selection        string                  `json:"selection,omitzero"`
 	Origin           string                  `json:"origin,omitzero"`
 }
@@ -203,6 +204,7 @@ func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings),
 		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
 		Failing: c.Failing, Stuck: c.Stuck, Waiting: c.Waiting, Selection: c.Selection, Origin: c.Origin,
+		LastDone: c.LastDone.UTC(),
 	}
 	if c.Topics == nil {
 		doc.Topics = oncelog.TopicPatterns{"*"}
@@ -231,6 +233,7 @@ func (doc *consumerDocument) consumer() oncelog.Consumer {
 		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Blocked: doc.Blocked,
 		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting,
 		Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
+		LastDone: doc.LastDone,
 	}
 	if doc.Asked != nil {
 		c.Asked = *doc.Asked

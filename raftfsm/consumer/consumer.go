@@ -82,6 +82,9 @@ type Consumer struct {
 	Tracks bool
 	// Failing contains the events that have failed and will be retried, sorted by position.
 	Failing []Failing
+	// LastDone is the time of the last entry that reported an event as done, in nanoseconds since
+	// 1970, or 0. It isn't encoded, so it differs between nodes, and no result may depend on it.
+	LastDone int64
 }
 
 // Lane is one of the queues into which a consumer divides its events.
@@ -442,6 +445,9 @@ func (c *Change) Ack(a *Ack) (uint64, error) {
 		return 0, ErrLost
 	}
 	claim.Until = c.Tick + leaseOf(own)
+	if a.All || slices.ContainsFunc(a.Steps, func(s Step) bool { return s.Done > s.Seen }) {
+		own.LastDone = c.now
+	}
 	if len(claim.Redeliveries) > 0 {
 		c.ackRedeliveries(own, claim, a)
 		return c.endIfDone(own, a, len(claim.Redeliveries) > 0), nil

@@ -87,6 +87,7 @@ func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
 		break
 	}
 	require.Zero(t, state().Dead)
+	page.Await(browsertest.Text("#consumer .figures li:nth-child(3)"), `Last done\s*.+ ago`)
 
 	for _, member := range []string{"host", wire.MemberOf("host", 2)} {
 		body := strings.NewReader(`{"limit":1,"member":"` + member + `"}`)

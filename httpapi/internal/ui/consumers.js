@@ -97,6 +97,7 @@ function overview(c) {
     h('ul', { class: 'figures' },
       figure('Lag, in events', lagText(c.lag)),
       figure('Oldest event', c.oldest ? ago(c.oldest) : '–'),
+      figure('Last done', c.last_done_at ? ago(c.last_done_at) : '–'),
       figure('Failing', whole(c.failing)),
       figure('Dead letters', whole(c.dead))),
     facts({

@@ -172,6 +172,9 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name),
 		Selection: selectionText(&c.Settings), Origin: k.origin(),
 	}
+	if c.LastDone != 0 {
+		shown.LastDone = time.Unix(0, c.LastDone).UTC()
+	}
 	if f := c.FirstAside(); f != nil {
 		shown.Done = min(shown.Done, f.ID-1)
 	}

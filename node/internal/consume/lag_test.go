@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -75,4 +76,49 @@ func TestALongBacklogIsCountedBitByBit(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, c.Lag)
 	require.Equal(t, uint64(others+2), c.Done)
+}
+
+func TestOnlyAnEventThatIsDoneSetsLastDone(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ack    wire.Ack
+		isDone bool
+	}{
+		"a renewal":          {wire.Ack{}, false},
+		"a release":          {wire.Ack{Release: true}, false},
+		"a failure":          {wire.Ack{Failed: []wire.Failure{{ID: 1}}}, false},
+		"a dead letter":      {wire.Ack{Failed: []wire.Failure{{ID: 1, GiveUp: true}}}, false},
+		"lanes go back":      {wire.Ack{Keep: []int{0}, Member: "m"}, false},
+		"one event":          {wire.Ack{Events: []uint64{1}}, true},
+		"one before failing": {wire.Ack{Events: []uint64{1}, Failed: []wire.Failure{{ID: 4}}}, true},
+		"all events":         {wire.Ack{Through: 6}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			k := withThreeLanes(t, 0)
+			got := k.claimAs("m", 0)
+			c.ack.Claim = got.Claim
+			if c.ack.Keep != nil {
+				c.ack.Keep = []int{got.Events[0].Lane}
+			}
+			k.mustAck(c.ack)
+			done := k.state().LastDone
+			require.Equal(t, c.isDone, !done.IsZero())
+			require.Equal(t, done, k.seek(oncelog.Newest).LastDone)
+		})
+	}
+}
+
+// A node with an earlier version doesn't know the time, and must have the same digest.
+func TestLastDoneIsNotPartOfTheReplicatedState(t *testing.T) {
+	t.Parallel()
+	k := withDeadLetters(t)
+	number, _ := k.claim(wire.ClaimRequest{Dead: true})
+	k.mustAck(wire.Ack{Claim: number, Events: []uint64{2}})
+	require.NotZero(t, k.state().LastDone)
+
+	c := *k.FSM.Consumers().Find("c")
+	encoded := c.Encode()
+	c.LastDone = 0
+	require.Equal(t, encoded, c.Encode())
 }

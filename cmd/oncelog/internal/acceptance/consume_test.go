@@ -29,9 +29,9 @@ func TestConsumeAndConsumers(t *testing.T) {
 	require.Equal(t, cli.ExitGood, mailer.end())
 	require.Equal(t, "did 1\ndid 3\n", mailer.out.String())
 
-	require.Regexp(t, `(?s)key +event_id\n.*attempts +1\n.*to do +0\n.*No worker is processing events`, good(t, "", "consumers", "show", "mailer", target))
+	require.Regexp(t, `(?s)key +event_id\n.*attempts +1\n.*to do +0\n.*last done +\w+ ago\n.*No worker is processing events`, good(t, "", "consumers", "show", "mailer", target))
 	// The list may be slightly old, but not older than what was just shown.
-	require.Equal(t, "name    to do  oldest  dead  failing  topics\nmailer  0      -       1     0        a\n", good(t, "", "consumers", target))
+	require.Regexp(t, `^name +to do +oldest +last done +dead +failing +topics\nmailer +0 +- +\w+ ago +1 +0 +a\n$`, good(t, "", "consumers", target))
 	require.Contains(t, good(t, "", "consumers", "show", "mailer", target, "--output", "json"), `"claims":[]`)
 	require.Regexp(t, `\n 1  a +1  20[0-9TZ:-]+  no such address\n$`, good(t, "", "consumers", "dead", "mailer", target))
 	require.Contains(t, good(t, "", "consumers", "dead", "mailer", target, "--output", "json"), `"reason":"no such address"`)
@@ -78,10 +78,10 @@ func TestFailingEventsAndDeadLetters(t *testing.T) {
 	other := do(t, "", "consume", "mailer", target, "--topic", "b", "--", "true")
 	require.Equal(t, cli.ExitFailed, other.status)
 	require.Regexp(t, `another worker uses the consumer mailer: it asked for events \d+s ago, and would no longer get those of the topic a\.`, other.err)
-	await(t, cli.ExitGood, `mailer +1 +\S+ +0 +1 +a\n`, "consumers", target) // The list may be a moment old.
+	await(t, cli.ExitGood, `mailer +1 +\S+ +\w+ ago +0 +1 +a\n`, "consumers", target) // The list may be a moment old.
 	require.Regexp(t, `(?s)attempts +until the event is done\n.*failing +1\n.*\n +1 +\d+ +(in \d+s|now) +0 +no such address\n`, good(t, "", "consumers", "show", "mailer", target))
 	require.Equal(t, "1 is removed\n", good(t, "", "consumers", "dead", "remove", "mailer", "1", target))
-	await(t, cli.ExitGood, `mailer +0 +- +0 +0 +a\n`, "consumers", target)
+	await(t, cli.ExitGood, `mailer +0 +- +\w+ ago +0 +0 +a\n`, "consumers", target)
 	require.Equal(t, cli.ExitGood, mailer.end())
 	wider := startCommand(t, "consume", "mailer", target, "--topic", "b", "--change-topics", "--", "true")
 	wider.err.Find(t, "events to do")

@@ -28,8 +28,8 @@ func NewConsumersCommand(c *console.Console) *cobra.Command {
 		Use:   "consumers",
 		Short: "Show and manage consumers",
 		Long: `Show the consumers. The table shows how many events each consumer still has to
-process, how long the oldest of these events has waited, and how many events are
-dead letters or keep failing.
+process, how long the oldest of these events has waited, how long ago an event
+was last done, and how many events are dead letters or keep failing.
 
 To create a consumer, run "oncelog consume".`,
 		Example: `  oncelog consumers
@@ -57,11 +57,11 @@ func showConsumers(c *console.Console, output string, consumers []oncelog.Consum
 		c.Print(`There are no consumers. "oncelog consume NAME" creates one.`)
 		return nil
 	}
-	t := c.NewTable("name", "to do", "oldest", "dead", "failing", "topics")
+	t := c.NewTable("name", "to do", "oldest", "last done", "dead", "failing", "topics")
 	for i := range consumers {
 		s := &consumers[i]
 		t.AppendRow([]any{
-			s.Name, lagText(s.Lag), waitText(s.Oldest),
+			s.Name, lagText(s.Lag), waitText(s.Oldest), agoText(s.LastDone),
 			alarming(c, s.Dead), alarming(c, s.Failing), topicsText(s.Topics),
 		})
 	}
@@ -129,6 +129,14 @@ func waitText(since time.Time) string {
 	return flagtype.DurationText(waited.Truncate(time.Second))
 }
 
+// agoText returns how long ago a time was, or "-" if it's unknown.
+func agoText(at time.Time) string {
+	if at.IsZero() {
+		return "-"
+	}
+	return waitText(at) + " ago"
+}
+
 // isLimited reports whether events become dead letters after a number of attempts.
 func isLimited(attempts int) bool { return attempts > 0 && attempts <= oncelog.MaxAttempts }
 
@@ -175,6 +183,7 @@ func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error 
 	t.AppendRow([]any{"done up to", s.Done})
 	t.AppendRow([]any{"to do", lagText(s.Lag)})
 	t.AppendRow([]any{"oldest", waitText(s.Oldest)})
+	t.AppendRow([]any{"last done", agoText(s.LastDone)})
 	t.AppendRow([]any{"dead letters", console.Number(s.Dead)})
 	t.AppendRow([]any{"failing", console.Number(s.Failing)})
 	t.Render()

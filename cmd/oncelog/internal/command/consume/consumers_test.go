@@ -33,7 +33,7 @@ func TestEventsThatKeepFailing(t *testing.T) {
 	}
 	c, out := newConsole()
 	require.NoError(t, showConsumers(c, cli.OutputTable, []oncelog.Consumer{mailer}))
-	require.Equal(t, "name    to do  oldest  dead  failing  topics\nmailer  1,200  -       3     1,100    *\n", out.String())
+	require.Equal(t, "name    to do  oldest  last done  dead  failing  topics\nmailer  1,200  -       -          3     1,100    *\n", out.String())
 
 	c, out = newConsole()
 	require.NoError(t, showConsumer(c, cli.OutputTable, &mailer))

@@ -12,8 +12,8 @@ from . import testing
 from ._blocking import Client, Hold
 from ._client import AsyncClient
 from ._errors import (
-    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, Invalid, OverLimit, Trimmed, Unauthorized,
-    Unavailable,
+    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, GiveUp, Invalid, OverLimit, RetryAfter, Trimmed,
+    Unauthorized, Unavailable,
 )
 from ._events import Event, Receipt
 from ._hold import AsyncHold
@@ -40,6 +40,7 @@ __all__ = [
     "Error",
     "Event",
     "Expired",
+    "GiveUp",
     "History",
     "HistoryLine",
     "Hold",
@@ -53,6 +54,7 @@ __all__ = [
     "PeriodUsage",
     "Receipt",
     "RefundReceipt",
+    "RetryAfter",
     "Row",
     "Statement",
     "StatementRow",
@@ -70,5 +72,5 @@ __all__ = [
 ]
 
 # Tracebacks and pickles then say oncelog.OverLimit, without the private module.
-for _error in (Error, *Error.__subclasses__(), *Invalid.__subclasses__()):
+for _error in (GiveUp, RetryAfter, Error, *Error.__subclasses__(), *Invalid.__subclasses__()):
     _error.__module__ = __name__

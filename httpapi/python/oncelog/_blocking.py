@@ -198,7 +198,8 @@ class Client:
     ) -> None:
         """Call `handle` for one event of a consumer after the other, until the Event `stop` is set.
 
-        If `handle` raises an exception, the event is retried later. The settings are those of
+        If `handle` raises an exception, the event is retried later. RetryAfter sets the pause before that,
+        and GiveUp makes the event a dead letter instead. The settings are those of
         PUT /consumers/{name}, such as topics=["order"]. Once it has started, a worker outlasts any outage.
         With create=False, it takes no settings, and waits until the consumer exists.
         """

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import math
 from datetime import datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
@@ -8,6 +9,8 @@ from ._json import decimals, moment, moments
 
 if TYPE_CHECKING:
     from ._events import Receipt
+
+_MAX_PAUSE = 24 * 60 * 60  # seconds
 
 
 class Error(Exception):
@@ -109,6 +112,25 @@ class Unavailable(Error):
         super().__init__(message, problem)
         self.event: dict[str, Any] | None = None
         self.events: list[dict[str, Any]] = []
+
+
+class GiveUp(Exception):
+    """Raise this in a handler of consume to make its event a dead letter immediately."""
+
+
+class RetryAfter(Exception):
+    """Raise this in a handler of consume to set the pause before its event's next attempt.
+
+    The event uses an attempt. The pause is rounded up to whole seconds, and is at most a day.
+    """
+
+    def __init__(self, reason: str, seconds: float) -> None:
+        super().__init__(reason)
+        self.seconds = math.ceil(min(max(seconds, 0), _MAX_PAUSE))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default leaves out seconds, so a job in a process pool couldn't raise this.
+        return type(self), (*self.args, self.seconds), self.__dict__
 
 
 def error_of(problem: dict[str, Any]) -> Error:

@@ -169,7 +169,8 @@ export class Client {
   /**
    * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
    *
-   * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
+   * If `handle` throws, the event is retried later. `RetryAfter` sets the pause before that, and `GiveUp` makes the
+   * event a dead letter instead. Once it has started, a worker outlasts any outage.
    * If `signal` interrupts `handle`, the event goes back without using an attempt.
    */
   async consume(name: string, handle: (event: Delivery) => unknown, options: ConsumeOptions = {}): Promise<void> {

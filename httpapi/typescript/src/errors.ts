@@ -1,6 +1,8 @@
 import { dates } from "./dates.js";
 import type { Amounts, Receipt, SentEvent } from "./types.js";
 
+const MAX_PAUSE = 24 * 60 * 60; // seconds
+
 /** The base of all errors of this package. */
 export class OncelogError extends Error {
   // Each class spells out its name, because a minifier renames classes. It also tells their types apart.
@@ -85,6 +87,25 @@ export class Unavailable extends OncelogError {
   event?: SentEvent;
   /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
   events: SentEvent[] = [];
+}
+
+/** Throw this in a handler of consume to make its event a dead letter immediately. */
+export class GiveUp extends Error {
+  override readonly name = "GiveUp";
+}
+
+/** Throw this in a handler of consume to set the pause before its event's next attempt. The event uses an attempt. */
+export class RetryAfter extends Error {
+  override readonly name = "RetryAfter";
+  /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
+  readonly seconds: number | undefined;
+
+  constructor(reason: string, options: { seconds: number; cause?: unknown }) {
+    super(reason, options);
+    const seconds = Math.ceil(Math.min(Math.max(options.seconds, 0), MAX_PAUSE));
+    // A header with a date yields NaN. No request can contain that, so it would end the worker.
+    this.seconds = Number.isNaN(seconds) ? undefined : seconds;
+  }
 }
 
 /** @internal */

@@ -71,3 +71,17 @@ export declare class Unavailable extends OncelogError {
     /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
     events: SentEvent[];
 }
+/** Throw this in a handler of consume to make its event a dead letter immediately. */
+export declare class GiveUp extends Error {
+    readonly name = "GiveUp";
+}
+/** Throw this in a handler of consume to set the pause before its event's next attempt. The event uses an attempt. */
+export declare class RetryAfter extends Error {
+    readonly name = "RetryAfter";
+    /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
+    readonly seconds: number | undefined;
+    constructor(reason: string, options: {
+        seconds: number;
+        cause?: unknown;
+    });
+}

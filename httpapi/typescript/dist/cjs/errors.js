@@ -1,7 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.rejectUnknown = exports.refusalOf = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+exports.rejectUnknown = exports.refusalOf = exports.errorOf = exports.RetryAfter = exports.GiveUp = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
 const dates_js_1 = require("./dates.js");
+const MAX_PAUSE = 24 * 60 * 60; // seconds
 /** The base of all errors of this package. */
 class OncelogError extends Error {
     problem;
@@ -89,6 +90,24 @@ class Unavailable extends OncelogError {
     events = [];
 }
 exports.Unavailable = Unavailable;
+/** Throw this in a handler of consume to make its event a dead letter immediately. */
+class GiveUp extends Error {
+    name = "GiveUp";
+}
+exports.GiveUp = GiveUp;
+/** Throw this in a handler of consume to set the pause before its event's next attempt. The event uses an attempt. */
+class RetryAfter extends Error {
+    name = "RetryAfter";
+    /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
+    seconds;
+    constructor(reason, options) {
+        super(reason, options);
+        const seconds = Math.ceil(Math.min(Math.max(options.seconds, 0), MAX_PAUSE));
+        // A header with a date yields NaN. No request can contain that, so it would end the worker.
+        this.seconds = Number.isNaN(seconds) ? undefined : seconds;
+    }
+}
+exports.RetryAfter = RetryAfter;
 /** @internal */
 function errorOf(problem) {
     const kind = {

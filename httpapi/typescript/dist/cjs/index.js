@@ -14,7 +14,7 @@ var __exportStar = (this && this.__exportStar) || function(m, exports) {
     for (var p in m) if (p !== "default" && !Object.prototype.hasOwnProperty.call(exports, p)) __createBinding(exports, m, p);
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.version = exports.period = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
+exports.version = exports.period = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.RetryAfter = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.GiveUp = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -23,9 +23,11 @@ Object.defineProperty(exports, "AlreadyStored", { enumerable: true, get: functio
 Object.defineProperty(exports, "Conflict", { enumerable: true, get: function () { return errors_js_1.Conflict; } });
 Object.defineProperty(exports, "CursorAhead", { enumerable: true, get: function () { return errors_js_1.CursorAhead; } });
 Object.defineProperty(exports, "Expired", { enumerable: true, get: function () { return errors_js_1.Expired; } });
+Object.defineProperty(exports, "GiveUp", { enumerable: true, get: function () { return errors_js_1.GiveUp; } });
 Object.defineProperty(exports, "Invalid", { enumerable: true, get: function () { return errors_js_1.Invalid; } });
 Object.defineProperty(exports, "OncelogError", { enumerable: true, get: function () { return errors_js_1.OncelogError; } });
 Object.defineProperty(exports, "OverLimit", { enumerable: true, get: function () { return errors_js_1.OverLimit; } });
+Object.defineProperty(exports, "RetryAfter", { enumerable: true, get: function () { return errors_js_1.RetryAfter; } });
 Object.defineProperty(exports, "Trimmed", { enumerable: true, get: function () { return errors_js_1.Trimmed; } });
 Object.defineProperty(exports, "Unauthorized", { enumerable: true, get: function () { return errors_js_1.Unauthorized; } });
 Object.defineProperty(exports, "Unavailable", { enumerable: true, get: function () { return errors_js_1.Unavailable; } });

@@ -78,7 +78,12 @@ class Worker:
 
     async def handle(self, event):
         await self.events.put(event)
-        if failure := await self.failures.get():
+        failure = await self.failures.get()
+        if isinstance(failure, dict) and "seconds" in failure:
+            raise oncelog.RetryAfter(failure["reason"], seconds=float(failure["seconds"]))
+        if isinstance(failure, dict):
+            raise oncelog.GiveUp(failure["reason"])
+        if failure:
             raise ValueError(failure)
 
     async def take(self):

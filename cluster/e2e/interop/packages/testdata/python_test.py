@@ -74,6 +74,11 @@ class Blocking(Customer, unittest.TestCase):
             log.consume(self.name, print, stop=stop, topics=["order"])
         self.assertRegex(logged.output[0], f"the topic refund.*consumers seek {self.name} ")
 
+    def test_a_pause_is_rounded_up_and_can_come_from_another_process(self):
+        error = pickle.loads(pickle.dumps(oncelog.RetryAfter("rate limit", seconds=89.1)))
+        self.assertEqual((str(error), error.seconds), ("rate limit", 90))
+        self.assertNotIsInstance(error, oncelog.Error)
+
     def test_a_worker_with_a_mistyped_key_warns(self):
         stop = threading.Event()
         stop.set()

@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Exchange } from "../../../../../httpapi/typescript/dist/exchange.js";
-import { Client, Invalid, OncelogError } from "../../../../../httpapi/typescript/dist/index.js";
+import { Client, Invalid, OncelogError, RetryAfter } from "../../../../../httpapi/typescript/dist/index.js";
 import { nodesOf } from "../../../../../httpapi/typescript/dist/node.js";
 
 const log = new Client({ timeout: 60 });
@@ -171,6 +171,11 @@ test("a worker warns of a mistyped key, and of a blocked event loop", async (t) 
   const warnings = warn.mock.calls.map((call) => call.arguments[0]).join("\n");
   assert.match(warnings, /share one lane.*customerId/);
   assert.match(warnings, /event loop was blocked .* lease of 1 s/);
+});
+
+test("a pause is rounded up, and keeps its cause", () => {
+  const error = new RetryAfter("rate limit", { seconds: 89.1, cause: 429 });
+  assert.deepEqual([error.seconds, error.cause, error instanceof OncelogError], [90, 429, false]);
 });
 
 test("a worker names the consumer that it waits for", async (t) => {

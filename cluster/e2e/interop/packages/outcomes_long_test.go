@@ -1,0 +1,46 @@
+//go:build long
+
+package packages
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAHandlerGivesUp(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(obj{"n": 0}, obj{"n": 1})
+		w := s.worker(s.log, with{"lanes": 1})
+		w.call("take").ok()
+		w.call("finish", obj{"reason": "no such account"})
+		w.handle(1, "")
+		var reasons []string
+		for letter, err := range s.nodes.log.DeadLetters(s.Context(), s.name) {
+			require.NoError(s, err)
+			require.Equal(s, 1, letter.Attempts)
+			reasons = append(reasons, letter.Reason)
+		}
+		require.Equal(s, []string{"GiveUp: no such account"}, reasons)
+	})
+}
+
+// A node rejects a pause that is negative, a fraction, or longer than a day, and that would end the worker.
+func TestAHandlerChoosesThePauseBeforeItsRetry(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(obj{"n": 0})
+		w := s.worker(s.log, with{})
+		for i, seconds := range []string{"NaN", "-5", "0.2", "Infinity"} {
+			require.Equal(s, i+1, decode[struct{ Attempt int }](s.T, w.call("take").ok().Result).Attempt)
+			w.call("finish", obj{"reason": "rate limit", "seconds": seconds})
+		}
+		s.await("the fourth failure", func() bool {
+			failures := s.consumer().Failures
+			return len(failures) == 1 && failures[0].Attempts == 4
+		})
+		failure := s.consumer().Failures[0]
+		require.Equal(s, "RetryAfter: rate limit", failure.Reason)
+		require.InDelta(s, 24*time.Hour, failure.Left, float64(time.Hour))
+	})
+}

@@ -93,7 +93,7 @@ func (c *Client) ConsumerState(ctx context.Context, name string) (oncelog.Consum
 
 // SeekConsumer makes a consumer continue after the event with the given id, and ends all claims.
 // With 0, the consumer starts with the oldest event, and with [oncelog.Newest], it gets only new
-// events. Events that the consumer will deliver again are no longer dead letters.
+// events. It removes the dead letters that the consumer will deliver again.
 func (c *Client) SeekConsumer(ctx context.Context, name string, after uint64) (oncelog.Consumer, error) {
 	body, err := wire.AppendSeek(nil, after)
 	if err != nil {

@@ -56,7 +56,7 @@ func TestASeekRemovesTheDeadLettersThatAreDeliveredAgain(t *testing.T) {
 	}
 }
 
-// beforeNextEntry lets another change overtake the next one that the keeper proposes.
+// beforeNextEntry lets another change overtake the keeper's next entry.
 func (l *lonely) beforeNextEntry(change func(*lonely)) {
 	l.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		l.fake.ProposeFunc = l.operate

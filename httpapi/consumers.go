@@ -121,6 +121,9 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source,
 			"conditions", len(c.Where), "conditions_before", len(before.Where))
 	}
+	if existed && c.Delay != before.Delay {
+		s.auditChange(r, "the consumer has another delay", name, "consumer", name, "delay", c.Delay, "delay_before", before.Delay)
+	}
 	var warnings []oncelog.Warning
 	if narrowed != nil && !created {
 		s.logNarrowing(r, narrowed)
@@ -372,4 +375,37 @@ func (s *Server) removeDeadLetter(w http.ResponseWriter, r *http.Request) error 
 	s.audit(r).Info("dead letter removed", "consumer", r.PathValue("name"), "id", id)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// retryDeadLetters handles POST /consumers/{name}/dead/retry.
+func (s *Server) retryDeadLetters(w http.ResponseWriter, r *http.Request) error {
+	const action = "dead letters retried"
+	ids, err := readJSON(s, w, r, (*wire.Decoder).Retry)
+	if err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	return answerWith(s, w, r, func(ctx context.Context) (uint64, error) {
+		retried, err := s.cfg.Consumers.RetryDeadLetters(ctx, name, ids)
+		s.auditIfUnknown(r, err, action, name)
+		if retried > 0 {
+			s.auditChange(r, action, name, "consumer", name, "count", retried)
+		}
+		return retried, asUnknown(err)
+	}, wire.AppendRetried)
+}
+
+// setPaused returns the handler of POST /consumers/{name}/pause or /consumers/{name}/resume. action is for the audit.
+func (s *Server) setPaused(isPaused bool, action string) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		name := r.PathValue("name")
+		return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Consumer, error) {
+			c, err := s.cfg.Consumers.PauseConsumer(ctx, name, isPaused)
+			s.auditIfUnknown(r, err, action, name)
+			if err == nil {
+				s.auditChange(r, action, name, "consumer", name)
+			}
+			return &c, asUnknown(err)
+		}, wire.AppendConsumer)
+	}
 }

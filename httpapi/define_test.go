@@ -75,6 +75,9 @@ const (
 		POST /consumers/{name}/claim
 		POST /consumers/{name}/ack
 		POST /consumers/{name}/seek
+		POST /consumers/{name}/pause
+		POST /consumers/{name}/resume
+		POST /consumers/{name}/dead/retry
 		GET /consumers/{name}/dead
 		DELETE /consumers/{name}/dead/{id}`
 )

@@ -219,6 +219,33 @@ func (l *fakeLog) DeadLetters(_ context.Context, name string, after uint64, limi
 	return dead[:min(limit, len(dead))], nil
 }
 
+func (l *fakeLog) PauseConsumer(_ context.Context, name string, isPaused bool) (oncelog.Consumer, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, err := l.find(name)
+	if err != nil {
+		return oncelog.Consumer{}, err
+	}
+	c.PausedAt = time.Time{}
+	if isPaused {
+		c.PausedAt = time.Unix(1_800_000_000, 0)
+	}
+	return c.Consumer, nil
+}
+
+func (l *fakeLog) RetryDeadLetters(_ context.Context, name string, ids []uint64) (uint64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, err := l.find(name)
+	if err != nil {
+		return 0, err
+	}
+	left := slices.DeleteFunc(slices.Clone(c.dead), func(d oncelog.DeadLetter) bool { return len(ids) == 0 || slices.Contains(ids, d.ID) })
+	retried := len(c.dead) - len(left)
+	c.dead, c.Dead = left, len(left)
+	return uint64(retried), nil
+}
+
 func (l *fakeLog) RemoveDeadLetter(_ context.Context, name string, id uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

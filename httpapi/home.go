@@ -52,7 +52,10 @@ Consumers, which share events between workers
   POST /consumers/{name}/claim          get events to process
   POST /consumers/{name}/ack            report which ones are done
   POST /consumers/{name}/seek           move to another position
+  POST /consumers/{name}/pause          stop delivering events
+  POST /consumers/{name}/resume         continue after a pause
   GET /consumers/{name}/dead            list the events that it stopped retrying
+  POST /consumers/{name}/dead/retry     give them back to the workers
   DELETE /consumers/{name}/dead/{id}    remove one of them
 
 Operations

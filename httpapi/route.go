@@ -134,7 +134,10 @@ func (s *Server) newRoutes() []route {
 			{"/consumers/{name}/claim", consume, methods{"POST": s.ofConsumer(s.claim)}},
 			{"/consumers/{name}/ack", consume, methods{"POST": s.ofConsumer(s.ack)}},
 			{"/consumers/{name}/seek", consume, methods{"POST": s.ofConsumer(s.seekConsumer)}},
+			{"/consumers/{name}/pause", consume, methods{"POST": s.ofConsumer(s.setPaused(true, "consumer paused"))}},
+			{"/consumers/{name}/resume", consume, methods{"POST": s.ofConsumer(s.setPaused(false, "consumer resumed"))}},
 			{"/consumers/{name}/dead", consume, methods{"GET": s.ofConsumer(s.deadLetters)}},
+			{"/consumers/{name}/dead/retry", consume, methods{"POST": s.ofConsumer(s.retryDeadLetters)}},
 			{"/consumers/{name}/dead/{id}", consume, methods{"DELETE": s.ofConsumer(s.removeDeadLetter)}},
 		}...)
 	}

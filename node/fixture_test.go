@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -42,6 +43,8 @@ type findings struct {
 	Rows []string
 	// Conditions has the conditions of all consumers.
 	Conditions []string
+	// Jobs has a line for each consumer with a delay or a pause.
+	Jobs []string
 	// Holds has the counts of holds, and Held a line for each row with holds.
 	Holds meter.HoldCounts
 	Held  []string
@@ -59,6 +62,9 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Rules = n.group.FSM.Retention()
 	for _, c := range n.group.FSM.Consumers().All() {
 		f.Conditions = append(f.Conditions, c.Settings.Where...)
+		if c.Settings.Delay > 0 || c.IsPaused() {
+			f.Jobs = append(f.Jobs, fmt.Sprintf("%s: delay %s, paused %t, dead %v, aside %d", c.Name, c.Settings.Delay, c.IsPaused(), c.Dead, c.Aside()))
+		}
 	}
 	var err error
 	f.Tokens, err = n.tokens.All(t.Context())
@@ -141,6 +147,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-10": raftfsm.KindThresholds,
 	"format-11": raftfsm.KindNoticeRules,
 	"format-12": raftfsm.KindChanges,
+	"format-13": raftfsm.KindJobs,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -178,8 +185,8 @@ func TestNoFixtureIsOverwritten(t *testing.T) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, erased events, expired keys, changed meters, notices, rules for a prefix and forever, and a
-// consumer with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
+// removed by retention, a schema, erased events, expired keys, changed meters, notices, rules for a prefix and forever, a
+// consumer with conditions, and delayed and paused ones. The log was truncated after a snapshot, and purged. The last events are only in the
 // log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
 	name := os.Getenv(fixtureVariable)
@@ -224,12 +231,14 @@ func TestWriteFixture(t *testing.T) {
 	require.NoError(t, n.service().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "order", Forever: true}))
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
+	useJobs(t, n, "in-the-store")
 	useMeters(t, n)
 	useThresholds(t, n, "wallet", oncelog.Thresholds{Notices: "billing", Balance: []string{"0", "5"}, Percent: []string{"80"}})
 	useChange(t, n, "wallet", oncelog.MeterChange{Topics: []string{"usage", "batch"}, Aliases: []string{"tokens=units"}, Protected: new(true)})
 	useMonths(t, n, clock)
 	useChange(t, n, "tokens", oncelog.MeterChange{Where: []string{"source!=only in the log"}})
 	useThresholds(t, n, "tokens", oncelog.Thresholds{Notices: "only in the log", Total: []string{"100"}})
+	useJobs(t, n, "only-in-the-log")
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
 	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
@@ -307,6 +316,26 @@ func useMeters(t *testing.T, n *Node) {
 	useExpiry(t, n)
 	require.NoError(t, n.service().RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
+}
+
+// useJobs leaves a paused consumer with a delay, a dead letter, a retried one, and an event with a long pause.
+func useJobs(t *testing.T, n *Node, name string) {
+	t.Helper()
+	k, ctx := n.consumers, t.Context()
+	_, _, err := k.PutConsumer(ctx, name, oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{"order"}, Lanes: 256, Delay: time.Second})
+	require.NoError(t, err)
+	got, err := k.Claim(ctx, name, wire.ClaimRequest{Member: "worker", Limit: 3})
+	require.NoError(t, err)
+	require.Len(t, got.Events, 3)
+	_, err = k.Ack(ctx, name, wire.Ack{Claim: got.Claim, Failed: []wire.Failure{
+		{ID: got.Events[0].ID, GiveUp: true}, {ID: got.Events[1].ID, GiveUp: true}, {ID: got.Events[2].ID, Retry: new(time.Hour)},
+	}})
+	require.NoError(t, err)
+	retried, err := k.RetryDeadLetters(ctx, name, []uint64{got.Events[0].ID})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, retried)
+	_, err = k.PauseConsumer(ctx, name, true)
+	require.NoError(t, err)
 }
 
 // useEras leaves a dropped era with its emptied blocks, and one event in the next era. It takes an hour.

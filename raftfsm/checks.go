@@ -21,7 +21,7 @@ func (f *FSM) LastChangeForChecks() uint64 { return f.shown.Load().lastChangeFor
 // it's listed here.
 func (o Operation) affectsChecks() bool {
 	switch o.Code {
-	case PutConsumer, DeleteConsumer, TakeLanes, AckClaim, SeekConsumer, SkipClaims:
+	case PutConsumer, DeleteConsumer, TakeLanes, AckClaim, SeekConsumer, SkipClaims, PauseConsumer, RetryLetters:
 		return false
 	case TrimTopic, EraseEvents, ForgetRows, RemoveRows, ExpireHolds:
 		return false

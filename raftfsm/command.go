@@ -70,10 +70,13 @@ const (
 	KindNoticeRules Kind = 16
 	// KindChanges is a KindNoticeRules that may also change or protect a meter, and create one with aliases.
 	KindChanges Kind = 17
+	// KindJobs is a KindChanges that may also delay or pause a consumer, retry its dead letters, and set an event
+	// aside early.
+	KindJobs Kind = 18
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindChanges
+	LatestKind = KindJobs
 )
 
 // The layout of a command, in big endian:

@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,7 +37,27 @@ func NewTakeLanes(t consumer.Take) Operation {
 }
 
 // NewAckClaim returns the operation that reports a worker's progress with its claim.
-func NewAckClaim(a consumer.Ack) Operation { return Operation{Code: AckClaim, Argument: a.Encode()} }
+func NewAckClaim(a consumer.Ack) Operation {
+	return Operation{Code: AckClaim, Argument: a.Encode(), kind: kindOfAck(&a)}
+}
+
+// NewPauseConsumer returns the operation that pauses or resumes a consumer.
+func NewPauseConsumer(p consumer.Pause) Operation {
+	return Operation{Code: PauseConsumer, Argument: p.Encode()}
+}
+
+// NewRetryLetters returns the operation that gives dead letters back to the workers.
+func NewRetryLetters(r consumer.Retry) Operation {
+	return Operation{Code: RetryLetters, Argument: r.Encode()}
+}
+
+// kindOfAck is like kindOfPut.
+func kindOfAck(a *consumer.Ack) Kind {
+	if slices.ContainsFunc(a.Steps, func(s consumer.Step) bool { return s.Aside }) {
+		return KindJobs
+	}
+	return 0
+}
 
 // NewSeekConsumer returns the operation that moves a consumer.
 func NewSeekConsumer(s consumer.Seek) Operation {
@@ -49,6 +70,8 @@ func NewSkipClaims() Operation { return Operation{Code: SkipClaims} }
 // kindOfPut returns the kind of command that the fields of p need, or 0 if any kind will do.
 func kindOfPut(p *consumer.Put) Kind {
 	switch {
+	case p.Settings.Delay != 0:
+		return KindJobs
 	case p.Settings.Where != nil:
 		return KindFilters
 	case p.IsNew():
@@ -81,10 +104,17 @@ func (o *Operation) decode() (apply func(*consumer.Change) (uint64, error), err 
 		return func(c *consumer.Change) (uint64, error) { return c.Take(&t) }, err
 	case AckClaim:
 		a, err := consumer.DecodeAck(o.Argument)
+		o.kind = kindOfAck(&a)
 		return func(c *consumer.Change) (uint64, error) { return c.Ack(&a) }, err
 	case SeekConsumer:
 		s, err := consumer.DecodeSeek(o.Argument)
 		return func(c *consumer.Change) (uint64, error) { return c.Seek(&s) }, err
+	case PauseConsumer:
+		p, err := consumer.DecodePause(o.Argument)
+		return func(c *consumer.Change) (uint64, error) { return c.Pause(&p) }, err
+	case RetryLetters:
+		r, err := consumer.DecodeRetry(o.Argument)
+		return func(c *consumer.Change) (uint64, error) { return c.Retry(&r) }, err
 	case SkipClaims:
 		if len(o.Argument) > 0 {
 			err = errors.New("it has an argument")

@@ -111,6 +111,7 @@ var traces = map[Kind]func(*machine) bool{
 	KindThresholds:  func(m *machine) bool { return countWatched(m.meters) > 0 },
 	KindNoticeRules: func(m *machine) bool { return m.version >= version.NoticeRules },
 	KindChanges:     func(m *machine) bool { return m.version >= version.Changes },
+	KindJobs:        func(m *machine) bool { return m.version >= version.Jobs },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

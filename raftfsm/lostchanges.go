@@ -84,6 +84,12 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 		if d, _ := consumer.DecodeDelete(o.Argument); d.Letter == 0 {
 			return fmt.Sprintf("remove the consumer %q", d.Name), 0
 		}
+	case PauseConsumer:
+		p, _ := consumer.DecodePause(o.Argument)
+		if p.Resume {
+			return fmt.Sprintf("resume the consumer %q", p.Name), 0
+		}
+		return fmt.Sprintf("pause the consumer %q", p.Name), 0
 	default:
 	}
 	return "", 0

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -75,6 +76,9 @@ const (
 	SetNewRules OperationCode = 23
 	// ChangeMeter changes or protects the meter Subject, see [NewChangeMeter].
 	ChangeMeter OperationCode = 24
+	// PauseConsumer and RetryLetters change a durable consumer, see [NewPauseConsumer] and [NewRetryLetters].
+	PauseConsumer OperationCode = 25
+	RetryLetters  OperationCode = 26
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -115,6 +119,8 @@ var declarations = map[OperationCode]declaration{
 	SetThresholds:  {KindThresholds, checkThresholds, (*draft).setThresholds, false},
 	SetNewRules:    {KindNoticeRules, checkThresholds, (*draft).setThresholds, false},
 	ChangeMeter:    {KindChanges, checkMeterChange, (*draft).changeMeter, false},
+	PauseConsumer:  {KindJobs, checkOnConsumers, (*draft).applyOnConsumers, true},
+	RetryLetters:   {KindJobs, checkOnConsumers, (*draft).applyOnConsumers, true},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
@@ -213,6 +219,10 @@ func (m *machine) operate(operations []Operation, hasTopic func(string) bool) (r
 	}
 	// Earlier versions would deliver or remove the wrong events, so they must not open the store.
 	d.step.Filters = kindOf(operations) == KindFilters
+	if kindOf(operations) == KindJobs {
+		d.step.Jobs = true
+		d.raiseTo(version.Jobs)
+	}
 	// The limits apply to the result, so a batch can replace a token in a full list. All versions
 	// must give the same reason, so the order of these checks must never change.
 	switch {

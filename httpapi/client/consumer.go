@@ -153,3 +153,35 @@ func (c *Client) RemoveDeadLetter(ctx context.Context, name string, id uint64) e
 	_, err := askConsumer(ctx, c, name, r, nothing)
 	return err
 }
+
+// PauseConsumer stops a consumer from delivering events. Running jobs finish, and workers keep waiting.
+func (c *Client) PauseConsumer(ctx context.Context, name string) (oncelog.Consumer, error) {
+	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/pause"}, wire.DecodeConsumer)
+}
+
+// ResumeConsumer ends a pause.
+func (c *Client) ResumeConsumer(ctx context.Context, name string) (oncelog.Consumer, error) {
+	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/resume"}, wire.DecodeConsumer)
+}
+
+// RetryDeadLetters gives dead letters back to a consumer's workers, with no attempt used, and returns their number.
+// It takes up to [oncelog.MaxRetriedLetters] ids, and ignores those that aren't dead letters.
+func (c *Client) RetryDeadLetters(ctx context.Context, name string, ids ...uint64) (uint64, error) {
+	if len(ids) == 0 {
+		return 0, nil
+	}
+	return c.retryDeadLetters(ctx, name, ids)
+}
+
+// RetryAllDeadLetters is like [Client.RetryDeadLetters], for all of them.
+func (c *Client) RetryAllDeadLetters(ctx context.Context, name string) (uint64, error) {
+	return c.retryDeadLetters(ctx, name, nil)
+}
+
+func (c *Client) retryDeadLetters(ctx context.Context, name string, ids []uint64) (uint64, error) {
+	body, err := wire.AppendRetry(nil, ids)
+	if err != nil {
+		return 0, err
+	}
+	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/dead/retry", body: body}, wire.DecodeRetried)
+}

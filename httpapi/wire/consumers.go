@@ -49,6 +49,8 @@ type settingsDocument struct {
 	Lease  time.Duration         `json:"lease_seconds,omitzero"`
 	// MaxAttempts is 0 if there is no limit.
 	MaxAttempts *int `json:"max_attempts,omitzero"`
+	// Delay is 0 to remove the delay.
+	Delay *time.Duration `json:"delay_seconds,omitzero"`
 }
 
 // consumerDocument is a consumer. Only lists leave out the claims.
@@ -66,6 +68,8 @@ type consumerDocument struct {
 	Stuck            uint64                  `json:"stuck,omitzero"`
 	Waiting          uint64                  `json:"waiting,omitzero"`
 	Asked            *time.Time              `json:"asked_at,omitzero"`
+	NextDue          time.Time               `json:"next_due_at,omitzero"`
+	PausedAt         time.Time               `json:"paused_at,omitzero"`
 	LastDone         time.Time               `json:"last_done_at,omitzero"`
 	Selection        string                  `json:"selection,omitzero"`
 	Origin           string                  `json:"origin,omitzero"`
@@ -165,6 +169,9 @@ func newSettingsDocument(s *oncelog.ConsumerSettings) settingsDocument {
 	doc := settingsDocument{
 		Topics: s.Topics, Source: s.Source, Where: s.Where, Key: s.Key, Lanes: s.Lanes, Lease: s.Lease,
 	}
+	if s.Delay != 0 {
+		doc.Delay = new(max(s.Delay, 0))
+	}
 	switch s.MaxAttempts {
 	case 0:
 	case oncelog.NoLimit:
@@ -179,6 +186,9 @@ func (doc *settingsDocument) settings() oncelog.ConsumerSettings {
 	s := oncelog.ConsumerSettings{
 		Topics: doc.Topics, Source: doc.Source, Where: doc.Where, Key: doc.Key,
 		Lanes: doc.Lanes, After: uint64(doc.After), Lease: doc.Lease,
+	}
+	if doc.Delay != nil {
+		s.Delay = cmp.Or(*doc.Delay, oncelog.NoDelay)
 	}
 	if doc.MaxAttempts != nil {
 		s.MaxAttempts = cmp.Or(*doc.MaxAttempts, oncelog.NoLimit)
@@ -204,7 +214,7 @@ func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings),
 		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
 		Failing: c.Failing, Stuck: c.Stuck, Waiting: c.Waiting, Selection: c.Selection, Origin: c.Origin,
-		LastDone: c.LastDone.UTC(),
+		NextDue: c.NextDue.UTC(), PausedAt: c.PausedAt.UTC(), LastDone: c.LastDone.UTC(),
 	}
 	if c.Topics == nil {
 		doc.Topics = oncelog.TopicPatterns{"*"}
@@ -233,7 +243,7 @@ func (doc *consumerDocument) consumer() oncelog.Consumer {
 		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Blocked: doc.Blocked,
 		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting,
 		Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
-		LastDone: doc.LastDone,
+		NextDue: doc.NextDue, PausedAt: doc.PausedAt, LastDone: doc.LastDone,
 	}
 	if doc.Asked != nil {
 		c.Asked = *doc.Asked
@@ -499,4 +509,42 @@ func (doc *ackDocument) ack() *Ack {
 		a.Failed = append(a.Failed, Failure(f.failureFields))
 	}
 	return a
+}
+
+type retryDocument struct {
+	IDs []uint64 `json:"ids,omitempty"`
+	All bool     `json:"all,omitzero"`
+	strict
+}
+
+type retriedDocument struct {
+	Retried uint64 `json:"retried"`
+}
+
+// AppendRetry appends the body of the request to retry dead letters, or all of them if ids is empty.
+func AppendRetry(dst []byte, ids []uint64) ([]byte, error) {
+	return appendDocument(dst, &retryDocument{IDs: ids, All: len(ids) == 0})
+}
+
+// Retry decodes the text written by AppendRetry, as strictly as events.
+func (d *Decoder) Retry(text []byte) ([]uint64, error) {
+	var doc retryDocument
+	err := d.request("request", text, &doc, func() error {
+		if doc.All == (len(doc.IDs) > 0) || len(doc.IDs) > oncelog.MaxRetriedLetters {
+			d.errors.addAt("/ids", `must have 1 to 1,000 ids, or be left out with "all": true`)
+		}
+		return nil
+	})
+	return doc.IDs, err
+}
+
+// AppendRetried appends the response to the request to retry dead letters.
+func AppendRetried(dst []byte, n uint64) ([]byte, error) {
+	return appendDocument(dst, &retriedDocument{n})
+}
+
+// DecodeRetried decodes the text written by AppendRetried.
+func DecodeRetried(text []byte) (uint64, error) {
+	doc, err := decode[retriedDocument](text)
+	return doc.Retried, err
 }

@@ -44,6 +44,7 @@ func (d *Decoder) maxElements() int64 {
 // must be at least 1.
 var numberLimits = map[string][2]uint64{
 	"after":             {0, math.MaxUint64 - 1},
+	"delay_seconds":     {0, uint64(oncelog.MaxDelay / time.Second)},
 	"keep_keys_seconds": {uint64(oncelog.MinKeepKeys / time.Second), uint64(math.MaxInt64 / time.Second)},
 	"lanes":             {1, oncelog.MaxLanes},
 	"lease_seconds":     {1, uint64(oncelog.MaxLease / time.Second)},

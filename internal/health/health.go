@@ -468,7 +468,7 @@ func withDeadLetters(h oncelog.Health, consumers []oncelog.Consumer) oncelog.Hea
 		text = fmt.Sprintf("The consumer %s and %s have dead letters.", first.Name, english.Count(len(dead)-1, "other"))
 	}
 	advice := fmt.Sprintf(`"oncelog consumers dead %s" lists the dead letters with their reasons. `+
-		`Process them with "oncelog consume %[1]s --dead -- COMMAND", or remove them.`, first.Name)
+		`Fix the cause, and run "oncelog consumers dead retry %[1]s --all", or remove them.`, first.Name)
 	return oncelog.Health{Tone: oncelog.Care, Text: sentences(h.Text, text), Advice: sentences(h.Advice, advice)}
 }
 

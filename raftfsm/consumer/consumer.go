@@ -82,6 +82,8 @@ type Consumer struct {
 	Tracks bool
 	// Failing contains the events that have failed and will be retried, sorted by position.
 	Failing []Failing
+	// PausedAt is the time of the entry that has paused the consumer, in nanoseconds since 1970, or 0.
+	PausedAt int64
 	// LastDone is the time of the last entry that reported an event as done, in nanoseconds since
 	// 1970, or 0. It isn't encoded, so it differs between nodes, and no result may depend on it.
 	LastDone int64
@@ -190,6 +192,12 @@ func (c *Consumer) EndedWell(claim, sum uint64) bool {
 // letters.
 func (c *Consumer) IsBlocked() bool { return len(c.Dead) >= maxDeadLetters }
 
+// IsPaused reports whether someone has paused the consumer.
+func (c *Consumer) IsPaused() bool { return c.PausedAt != 0 }
+
+// IsStopped reports whether the consumer is blocked or paused.
+func (c *Consumer) IsStopped() bool { return c.IsBlocked() || c.IsPaused() }
+
 // Change applies operations to a copy of a state.
 type Change struct {
 	State
@@ -253,6 +261,7 @@ func (c *Change) Put(p *Put) (uint64, error) {
 	s.Key = cmp.Or(s.Key, defaultKey)
 	s.Lanes = cmp.Or(s.Lanes, defaultLanes)
 	s.Lease = cmp.Or(s.Lease, defaultLease)
+	s.Delay = max(s.Delay, 0)        // NoDelay is negative.
 	s.Where = slices.Concat(s.Where) // nil if it's empty, as after decoding
 	if s.MaxAttempts == 0 && p.IsNew() {
 		s.MaxAttempts = oncelog.NoLimit
@@ -284,6 +293,7 @@ func (c *Consumer) set(s oncelog.ConsumerSettings) error {
 	}
 	c.Settings.Source = cmp.Or(s.Source, c.Settings.Source)
 	c.Settings.Lease = cmp.Or(s.Lease, c.Settings.Lease)
+	c.Settings.Delay = max(cmp.Or(s.Delay, c.Settings.Delay), 0)
 	c.Settings.MaxAttempts = cmp.Or(s.MaxAttempts, c.Settings.MaxAttempts)
 	if SelectionOf(&c.Settings) != before {
 		for i := range c.Lanes {
@@ -339,6 +349,21 @@ func (c *Change) Seek(s *Seek) (uint64, error) {
 	return 0, nil
 }
 
+// Pause pauses or resumes a consumer.
+func (c *Change) Pause(p *Pause) (uint64, error) {
+	own := c.edit(p.Name)
+	if own == nil {
+		return 0, ErrUnknown
+	}
+	if p.Resume {
+		own.PausedAt = 0
+		return 0, nil
+	}
+	own.PausedAt = cmp.Or(own.PausedAt, max(c.now, 1))
+	own.Tracks = true // The encoding of a paused consumer implies that.
+	return 0, nil
+}
+
 // Take grants the parts of a plan that are still valid. It returns the number of the new claim, or
 // 0 if it granted nothing. The worker's previous claim ends, because the worker has started over.
 func (c *Change) Take(p *Take) (uint64, error) {
@@ -349,6 +374,10 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	if p.Selection != SelectionOf(&own.Settings) {
 		return 0, ErrChanged
 	}
+	wanted := p.Lanes
+	if own.IsPaused() { // A worker can still shrink its claim, or its running jobs would be lost.
+		wanted = slices.DeleteFunc(slices.Clone(wanted), func(l SeenLane) bool { return !own.holds(p, l.Lane) })
+	}
 	for _, claim := range slices.Clone(own.Claims) {
 		if claim.Member == p.Member {
 			own.end(claim.Number)
@@ -356,7 +385,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	}
 	number := c.LastClaim + 1
 	granted := false
-	for _, l := range p.Lanes {
+	for _, l := range wanted {
 		if int(l.Lane) >= len(own.Lanes) || own.IsBlocked() || granted && p.Alone {
 			break
 		}
@@ -390,6 +419,15 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	c.LastClaim = number
 	own.Claims = append(own.Claims, claim)
 	return number, nil
+}
+
+// holds reports whether a worker already has all of a lane's events that it asks for.
+func (c *Consumer) holds(p *Take, lane uint8) bool {
+	if int(lane) >= len(c.Lanes) {
+		return false
+	}
+	claim := c.Claim(c.Lanes[lane].Claim)
+	return claim != nil && claim.Member == p.Member && p.Through <= claim.Through
 }
 
 // SelectionOf returns a hash of the settings that determine the consumer's events and their lanes.

@@ -88,6 +88,8 @@ type Step struct {
 	// each failure.
 	HasPause bool
 	Pause    uint64
+	// Aside sets the event aside without waiting for more attempts, if the consumer allows that. It needs HasPause.
+	Aside bool
 }
 
 // Seek moves a consumer to the position after the event After.
@@ -96,10 +98,16 @@ type Seek struct {
 	After, Whole uint64
 }
 
+// trueAndMore extends a boolean that earlier versions have. In a [Put], a delay follows. In a [Step], it means Aside.
+const trueAndMore = 2
+
 // Encode returns what [DecodePut] decodes.
 func (p *Put) Encode() []byte {
 	dst := binary.AppendUvarint(appendSettings(appendText(nil, p.Name), &p.Settings), p.Whole)
-	if p.IsNew() {
+	switch {
+	case p.Settings.Delay != 0:
+		dst = appendDelay(append(dst, trueAndMore), p.Settings.Delay)
+	case p.IsNew():
 		dst = append(dst, 1)
 	}
 	if p.Settings.Where != nil {
@@ -109,7 +117,7 @@ func (p *Put) Encode() []byte {
 }
 
 // IsNew reports whether earlier versions stop at an entry with p.
-func (p *Put) IsNew() bool { return p.Tracks || p.Settings.Where != nil }
+func (p *Put) IsNew() bool { return p.Tracks || p.Settings.Where != nil || p.Settings.Delay != 0 }
 
 // IsNew reports whether earlier versions stop at an entry with t.
 func (t *Take) IsNew() bool { return t.redelivers() }
@@ -120,7 +128,13 @@ func DecodePut(data []byte) (p Put, err error) {
 	p.Name = r.name()
 	p.Settings = r.settings()
 	p.Whole = r.number()
-	p.Tracks = r.more() && r.bool()
+	if r.more() {
+		flag := r.atMost(trueAndMore)
+		p.Tracks = flag > 0
+		if flag == trueAndMore {
+			p.Settings.Delay = cmp.Or(r.delay(), oncelog.NoDelay)
+		}
+	}
 	if p.Tracks && r.more() {
 		p.Settings.Where = append([]string{}, r.conditions()...) // an empty list removes the conditions
 	}
@@ -213,7 +227,11 @@ func (a *Ack) Encode() []byte {
 			dst = binary.AppendUvarint(dst, n)
 		}
 		dst = appendBool(appendText(dst, s.Reason), s.GiveUp)
-		dst = binary.AppendUvarint(appendBool(dst, s.HasPause), s.Pause)
+		dst = appendBool(dst, s.HasPause)
+		if s.Aside {
+			dst[len(dst)-1] = trueAndMore
+		}
+		dst = binary.AppendUvarint(dst, s.Pause)
 	}
 	return dst
 }
@@ -227,10 +245,15 @@ func DecodeAck(data []byte) (a Ack, err error) {
 	a.All = r.bool()
 	a.Release = r.bool()
 	a.Steps = list(&r, maxLanes, func() Step {
-		return Step{
+		s := Step{
 			Lane: r.byte(), Seen: r.number(), Done: r.number(), Failed: r.number(), Reason: r.text(maxReasonBytes),
-			GiveUp: r.bool(), HasPause: r.bool(), Pause: r.number(),
+			GiveUp: r.bool(),
 		}
+		flag := r.atMost(trueAndMore)
+		s.HasPause = flag > 0
+		s.Aside = flag == trueAndMore
+		s.Pause = r.number()
+		return s
 	})
 	return a, r.end()
 }
@@ -241,6 +264,7 @@ const (
 	firstVersion    = 1
 	trackingVersion = 2
 	filteredVersion = 3
+	delayedVersion  = 4
 )
 
 // Encode returns the consumer in the store's format, without its dead letters and failing events.
@@ -251,6 +275,9 @@ func (c *Consumer) Encode() []byte {
 	}
 	if len(c.Settings.Where) > 0 {
 		version = filteredVersion
+	}
+	if c.Settings.Delay > 0 || c.IsPaused() {
+		version = delayedVersion
 	}
 	dst := binary.AppendUvarint(appendSettings(appendText([]byte{version}, c.Name), &c.Settings), c.Whole)
 	for _, l := range c.Lanes {
@@ -271,6 +298,10 @@ func (c *Consumer) Encode() []byte {
 	for _, e := range c.Ended {
 		dst = binary.BigEndian.AppendUint64(binary.AppendUvarint(dst, e.Claim), e.Sum)
 	}
+	if version == delayedVersion {
+		dst = appendDelay(appendTexts(dst, c.Settings.Where), c.Settings.Delay)
+		return binary.AppendUvarint(dst, uint64(c.PausedAt))
+	}
 	return appendConditions(dst, &c.Settings)
 }
 
@@ -279,8 +310,8 @@ func (c *Consumer) Encode() []byte {
 func decodeConsumer(data []byte) (*Consumer, error) {
 	r := reader{data: data}
 	version := r.byte()
-	if version < firstVersion || version > filteredVersion {
-		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, filteredVersion)
+	if version < firstVersion || version > delayedVersion {
+		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, delayedVersion)
 	}
 	c := &Consumer{Name: r.name(), Settings: r.settings(), Whole: r.number(), Tracks: version >= trackingVersion}
 	c.Lanes = make([]Lane, c.Settings.Lanes)
@@ -299,8 +330,12 @@ func decodeConsumer(data []byte) (*Consumer, error) {
 		return k
 	})
 	c.Ended = list(&r, endedClaims, func() Ended { return Ended{r.number(), r.fixed()} })
-	if version == filteredVersion {
+	if version >= filteredVersion {
 		c.Settings.Where = r.conditions()
+	}
+	if version == delayedVersion {
+		c.Settings.Delay = r.delay()
+		c.PausedAt = int64(r.number())
 	}
 	return c, r.end()
 }
@@ -558,4 +593,51 @@ func (r *reader) end() error {
 		return fmt.Errorf("%d bytes too many", len(r.data))
 	}
 	return r.err
+}
+
+func appendDelay(dst []byte, delay time.Duration) []byte {
+	return binary.AppendUvarint(dst, uint64(max(delay, 0)/time.Second))
+}
+
+func (r *reader) delay() time.Duration {
+	return time.Duration(r.atMost(uint64(maxDelay/time.Second))) * time.Second
+}
+
+// Pause pauses or resumes a consumer.
+type Pause struct {
+	Name   string
+	Resume bool
+}
+
+// Encode returns what [DecodePause] decodes.
+func (p *Pause) Encode() []byte { return appendBool(appendText(nil, p.Name), p.Resume) }
+
+// DecodePause decodes a [Pause].
+func DecodePause(data []byte) (Pause, error) {
+	r := reader{data: data}
+	p := Pause{Name: r.name(), Resume: r.bool()}
+	return p, r.end()
+}
+
+// Retry gives dead letters back to the workers: all of them if IDs is empty.
+type Retry struct {
+	Name string
+	IDs  []uint64
+}
+
+// Encode returns what [DecodeRetry] decodes.
+func (t *Retry) Encode() []byte {
+	dst := binary.AppendUvarint(appendText(nil, t.Name), uint64(len(t.IDs)))
+	for _, id := range t.IDs {
+		dst = binary.AppendUvarint(dst, id)
+	}
+	return dst
+}
+
+// DecodeRetry decodes a [Retry].
+func DecodeRetry(data []byte) (t Retry, err error) {
+	r := reader{data: data}
+	t.Name = r.name()
+	t.IDs = list(&r, maxDeadLetters, r.number)
+	return t, r.end()
 }

@@ -61,9 +61,9 @@ type Trouble struct {
 	Over bool
 }
 
-// setsAside reports whether failing events leave their lane. They do if the consumer retries
+// SetsAside reports whether failing events leave their lane. They do if the consumer retries
 // without a limit and doesn't guarantee any order between events.
-func (c *Consumer) setsAside() bool {
+func (c *Consumer) SetsAside() bool {
 	return c.Settings.MaxAttempts == oncelog.NoLimit && c.Settings.Key == defaultKey && len(c.Lanes) > 1
 }
 
@@ -191,7 +191,7 @@ func (c *Change) failLane(own *Consumer, number int, s Step) {
 	switch {
 	case !own.IsBlocked() && (s.GiveUp || lane.Fails >= uint64(own.Settings.MaxAttempts)):
 		c.bury(own, s.Failed, lane.Fails, s.Reason)
-	case own.setsAside() && lane.Fails >= asideAfter && own.Aside() < MaxAside:
+	case own.SetsAside() && (lane.Fails >= asideAfter || s.Aside) && own.Aside() < MaxAside:
 		f.Aside = true
 		f.Wait = c.Tick + pause
 		c.track(own, f, s.Reason)
@@ -261,7 +261,7 @@ func (c *Change) redeliver(own *Consumer, t *Take) (granted []Redelivery) {
 			claims++
 		}
 	}
-	if len(t.Redeliveries) == 0 || claims >= MaxRedeliveryClaims || own.IsBlocked() && !t.Dead {
+	if len(t.Redeliveries) == 0 || claims >= MaxRedeliveryClaims || own.IsStopped() && !t.Dead {
 		return nil
 	}
 	for _, p := range t.Redeliveries {
@@ -319,4 +319,33 @@ func (c *Change) expireRedeliveries(own *Consumer, claim *Claim) {
 			c.Troubles = append(c.Troubles, Trouble{Consumer: own.Name, Failing: *f, Reason: silentReason, At: c.now})
 		}
 	}
+}
+
+// retriedReason is the reason of an event that [Change.Retry] has returned. It must never change.
+const retriedReason = "it was a dead letter, and waits for a worker"
+
+// Retry turns dead letters into events that are set aside, with no attempt used. It returns their number.
+func (c *Change) Retry(r *Retry) (retried uint64, _ error) {
+	own := c.edit(r.Name)
+	if own == nil {
+		return 0, ErrUnknown
+	}
+	// There is room for all dead letters next to the events that were set aside in the usual way.
+	room := uint64(max(maxDeadLetters+MaxAside-own.Aside(), 0))
+	var left []uint64
+	for _, id := range own.Dead {
+		isWanted := len(r.IDs) == 0 || slices.Contains(r.IDs, id)
+		// A worker for dead letters may have the event. After a seek, its lane may be retrying it.
+		isRunning := own.IsRedelivering(id, true, c.Tick) || own.FindFailing(id) != nil
+		if !isWanted || isRunning || retried == room {
+			left = append(left, id)
+			continue
+		}
+		own.Tracks = true
+		c.track(own, Failing{ID: id, Aside: true}, retriedReason)
+		c.Letters = append(c.Letters, Letter{Consumer: own.Name, ID: id, Removed: true})
+		retried++
+	}
+	own.Dead = left
+	return retried, nil
 }

@@ -16,6 +16,7 @@ const (
 	maxReasonBytes = 255
 	maxLanes       = 256
 	maxLease       = time.Hour
+	maxDelay       = 365 * 24 * time.Hour
 
 	maxConditions     = 100
 	maxConditionBytes = 1024

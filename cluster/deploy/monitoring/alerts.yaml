@@ -314,7 +314,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The consumer {{ $labels.consumer }} has dead letters"
-          do: '"oncelog consumers dead {{ $labels.consumer }}" lists them with their reasons. Fix the cause, and process them with "oncelog consume {{ $labels.consumer }} --dead -- COMMAND", or remove them.'
+          do: '"oncelog consumers dead {{ $labels.consumer }}" lists them with their reasons. Fix the cause, and run "oncelog consumers dead retry {{ $labels.consumer }} --all", or remove them.'
           runbook: troubleshooting.md#a-consumer-has-dead-letters
       - alert: OncelogConsumerBlocked
         expr: max by (job, consumer) (oncelog_consumer_blocked and on (job, instance) oncelog_raft_is_leader == 1) == 1

@@ -242,7 +242,7 @@ tests:
       - { eval_time: 5m, alertname: OncelogDeadLetters }
       - eval_time: 6m
         alertname: OncelogDeadLetters
-        exp_alerts: &dead [{ exp_labels: { severity: ticket, job: o, consumer: mailer }, exp_annotations: { summary: The consumer mailer has dead letters, do: '"oncelog consumers dead mailer" lists them with their reasons. Fix the cause, and process them with "oncelog consume mailer --dead -- COMMAND", or remove them.', runbook: troubleshooting.md#a-consumer-has-dead-letters } }]
+        exp_alerts: &dead [{ exp_labels: { severity: ticket, job: o, consumer: mailer }, exp_annotations: { summary: The consumer mailer has dead letters, do: '"oncelog consumers dead mailer" lists them with their reasons. Fix the cause, and run "oncelog consumers dead retry mailer --all", or remove them.', runbook: troubleshooting.md#a-consumer-has-dead-letters } }]
       - { eval_time: 30m, alertname: OncelogDeadLetters, exp_alerts: *dead }
       - { eval_time: 31m, alertname: OncelogDeadLetters }
   # The mailer's events fail after the 5th minute, until the 40th. The crm's event succeeds after two minutes, and the next

@@ -1,7 +1,7 @@
 // The view Consumers: a list of all of them, and why the chosen one is behind.
 
 import { complete, linkTo, linkToEvent } from './address.js';
-import { get, Latest, nextOf, poll, request } from './api.js';
+import { get, Latest, nextOf, poll, post, request } from './api.js';
 import { command } from './commands.js';
 import { confirm } from './dialogs.js';
 import { $, facts, figure, h, put, update, walkWithArrows } from './dom.js';
@@ -62,15 +62,17 @@ async function loadDeadLetters(name, signal) {
 }
 
 // stateOf sums up a consumer in a word and in a sentence. A lower rank is more urgent.
-function stateOf({ name, blocked, stuck, failing, waiting = 0, lag, dead, asked_at: asked, claims }) {
+function stateOf({ name, blocked, stuck, failing, waiting = 0, lag, dead, asked_at: asked, paused_at: paused, next_due_at: due, claims }) {
   const held = waiting ? `, which holds up ${lag < maxLag ? '' : 'at least '}${several(waiting, 'later event')}` : '';
   if (blocked === 'retention') return { rank: 0, word: 'blocked', care: true, text: `Retention has removed events that it hadn't processed. To restart it at the oldest event that is left, run "oncelog consumers seek ${name} 0".` };
   if (blocked) return { rank: 0, word: 'blocked', care: true, text: 'It delivers no events, because it has too many dead letters. Retry or remove some of them.' };
+  if (paused) return { rank: 1, word: 'paused', care: true, text: `It was paused ${ago(paused)}. To continue, run "oncelog consumers resume ${name}".` };
   if (stuck) return { rank: 1, word: 'stuck', care: true, text: `Event ${whole(stuck)} has been failing for minutes${held}.` };
   if (failing) return { rank: 2, word: 'failing', care: true, text: `It's retrying ${several(failing, 'event')} after a failure${held}.` };
   if (lag && !asked && !claims?.length) return { rank: 3, word: 'no workers', text: 'Events are waiting, but no worker has asked for any in the last minute.' };
   if (dead) return { rank: 4, word: 'dead letters', care: true, text: `It has stopped retrying ${several(dead, 'event')}.` };
   if (lag) return { rank: 5, word: 'working', text: 'Its workers are processing events.' };
+  if (due) return { rank: 6, word: 'waiting', text: `It has processed all events that are due. The next one is due in ${age(Math.max(Date.parse(due) - Date.now(), 0) / 1000)}.` };
   return { rank: 6, word: 'up to date', text: 'It has processed all events.' };
 }
 
@@ -102,7 +104,7 @@ function overview(c) {
       figure('Dead letters', whole(c.dead))),
     facts({
       Topics: (c.topics ?? ['*']).join(', '), Source: c.source, Where: c.where?.join(', '),
-      Key: c.key, Lanes: whole(c.lanes),
+      Key: c.key, Lanes: whole(c.lanes), Delay: c.delay_seconds && age(c.delay_seconds),
       Attempts: c.max_attempts ? `up to ${c.max_attempts}` : 'no limit', 'Done up to position': whole(c.done),
     }));
 }
@@ -150,6 +152,7 @@ function workers({ claims = [], asked_at: asked }) {
 function deadLetters({ name, dead: count }) {
   const row = (d) => [
     eventCell(d), d.reason || 'no reason given', whole(d.attempts), ago(d.given_up_at),
+    retryButton(name, { ids: [d.id] }, 'Retry', `Retry event ${d.id} for ${name}`),
     removeButton(name, d.id, 'Remove', `Remove dead letter ${whole(d.id)}?`, `${name} will never process this event, even if you retry its dead letters.`),
   ];
   const showMore = () => {
@@ -157,8 +160,19 @@ function deadLetters({ name, dead: count }) {
     watch();
   };
   return count > 0 && section('dead', 'Dead letters',
-    table(['Event', 'Reason', 'Attempts', 'Last attempt', ''], dead.letters.map(row)),
-    count > dead.letters.length && h('button', { type: 'button', click: showMore }, 'Show more dead letters'));
+    table(['Event', 'Reason', 'Attempts', 'Last attempt', '', ''], dead.letters.map(row)),
+    count > dead.letters.length && h('button', { type: 'button', click: showMore }, 'Show more dead letters'),
+    count > 1 && retryButton(name, { all: true }, 'Retry all', `Retry all dead letters of ${name}`));
+}
+
+function retryButton(name, selection, verb, label) {
+  const act = async () => {
+    await post(`consumers/${name}/dead/retry`, JSON.stringify(selection));
+    dead.letters = [];
+    if (watched === name) watch();
+  };
+  const click = () => confirm({ question: `${label}?`, consequence: 'Its workers get the events again, with no attempt used, and in any order.', verb, act });
+  return h('button', { type: 'button', 'aria-label': label, click }, verb);
 }
 
 // The same request skips a failing event and removes a dead letter.

@@ -92,6 +92,7 @@ class ConsumerSettings(TypedDict, total=False):
     after: int | Literal["last"]
     lease_seconds: int
     max_attempts: int
+    delay_seconds: int
 
 
 class PeriodUsage(TypedDict):

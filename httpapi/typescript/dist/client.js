@@ -151,12 +151,13 @@ export class Client {
      * If `signal` interrupts `handle`, the event goes back without using an attempt.
      */
     async consume(name, handle, options = {}) {
-        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, ...others } = options;
+        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = options;
         await new Worker(this.#cluster, name, handle, signal).run(create, {
             topics: topics && names(topics),
             where: where && conditions(where),
             lease_seconds: leaseSeconds,
             max_attempts: maxAttempts,
+            delay_seconds: delaySeconds,
             ...others,
         });
     }

@@ -449,6 +449,7 @@ export interface ConsumeOptions {
     after?: number | "last" | undefined;
     leaseSeconds?: number | undefined;
     maxAttempts?: number | undefined;
+    delaySeconds?: number | undefined;
     /** With false, the worker takes no settings, and waits until the consumer exists. */
     create?: boolean | undefined;
     /** Makes the worker finish the event in progress, give back the others, and return. */

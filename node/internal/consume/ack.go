@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -17,6 +18,9 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
+
+// longPause is the longest pause, in milliseconds, that a lane waits for if it needn't keep an order.
+const longPause = 60_000
 
 // Ack records a worker's progress with its claim.
 func (k *Keeper) Ack(ctx context.Context, name string, a wire.Ack) (wire.Acked, error) {
@@ -136,6 +140,8 @@ func (k *Keeper) progressOfLanes(
 	if p.hasGap {
 		sure = min(sure, a.Through)
 	}
+	// While a node has the last release, a long pause still holds its lane.
+	maySetAside := sync.OnceValue(func() bool { return c.SetsAside() && k.Knows(ctx, raftfsm.KindJobs) == nil })
 	for lane, ids := range lanes {
 		if c.Lanes[lane].Claim != claim.Number {
 			continue
@@ -155,6 +161,7 @@ func (k *Keeper) progressOfLanes(
 			// If the lane stayed before finished events that are gone, those would look like a gap.
 			step.Done = max(step.Done, min(sure, a.Through, ids[len(ids)-open]-1))
 		}
+		step.Aside = !step.GiveUp && step.Pause > longPause && maySetAside()
 		// Seen lets the state machine reject the step if the lane has moved in the meantime.
 		step.Lane = uint8(lane)
 		step.Seen = c.Lanes[lane].Done

@@ -125,6 +125,8 @@ type observation struct {
 	// of the lanes. Both are zero if the offer didn't consider the lanes.
 	last uint64
 	free bool
+	// untilDue is how long to wait for the consumer's next event if that isn't due yet, or else 0.
+	untilDue time.Duration
 }
 
 // attempt processes an ack, which may be nil, and claims the events that are available now. It
@@ -144,8 +146,13 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *wire.Ack, advance b
 		before := o.seen.consumer
 		got.seen = o.seen
 		got.Selection = selectionText(&before.Settings)
-		if o.blocked {
+		switch {
+		case o.blocked:
 			got.Blocked = blockedByDead
+		case before.IsPaused() && !d.dead:
+			got.Blocked = blockedByPause
+		default:
+			got.Blocked = ""
 		}
 		take, worth := o.take()
 		got.Alone = nil
@@ -368,9 +375,15 @@ func (k *Keeper) offerLanes(
 	if !free {
 		return o, nil
 	}
-	size, full := 0, false
+	size, full, schedule := 0, false, k.scheduleOf(c)
 	reached, err := k.scan(ctx, c, o.removed, after, min(last, through), func(e *oncelog.Delivery) (more bool) {
 		if e.ID > through { // Another worker has read this far.
+			return false
+		}
+		if !schedule.isDue(&e.Record) {
+			// For now, the log ends here. If the later events counted as unread, the worker would never wait.
+			through, last = e.ID-1, e.ID-1
+			o.seen.untilDue = schedule.untilDue(&e.Record)
 			return false
 		}
 		own := sizeOf(&e.Record)

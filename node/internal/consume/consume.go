@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -44,6 +43,12 @@ type Keeper struct {
 	// Await waits for an event after a position that the query may select. See [follow.Waiter].
 	Await func(ctx context.Context, q oncelog.Query, after uint64) (uint64, error)
 	Self  uuid.UUID
+	// Knows returns an error unless all members know a kind of command.
+	Knows func(context.Context, raftfsm.Kind) error
+	// Earliest returns a time that most clocks have reached, or the zero time. LastAged returns the last event that has
+	// reached an age by the log's own time. Only a consumer with a delay needs them.
+	Earliest func() time.Time
+	LastAged func(age time.Duration) uint64
 	// Clock measures the age of events. It's optional, and defaults to time.Now.
 	Clock func() time.Time
 	// TestTick is optional. It returns the log's own time if that follows a test clock.
@@ -291,6 +296,9 @@ func (k *Keeper) planPut(
 	if len(s.Where) == 0 && (c == nil || c.Settings.Where == nil) {
 		s.Where = nil // there are no conditions to remove
 	}
+	if s.Delay == oncelog.NoDelay && (c == nil || c.Settings.Delay == 0) {
+		s.Delay = 0 // there is no delay to remove
+	}
 	if c != nil {
 		s.After = 0 // it only matters for a new consumer
 	} else if s.After, whole, err = k.start(ctx, s.After, s.Topics); err != nil {
@@ -300,11 +308,15 @@ func (k *Keeper) planPut(
 	tracks := c == nil || s.MaxAttempts == oncelog.NoLimit
 	put = consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}
 	// Services repeat this request at each start, so a change that would be rejected stays out of the log.
-	_, err = state.Change(0).Put(&put)
+	tried := state.Change(0)
+	_, err = tried.Put(&put)
 	if errors.Is(err, consumer.ErrFixed) {
 		return put, state, k.addPosition(ctx, name, explain(name, err))
 	}
-	return put, state, explain(name, err)
+	if err != nil {
+		return put, state, explain(name, err)
+	}
+	return put, state, k.checkDelay(ctx, &put, c, tried.Find(name))
 }
 
 // addPosition completes an [oncelog.ErrFixed] with the consumer's position, if it's available.
@@ -386,54 +398,4 @@ func (k *Keeper) RemoveConsumer(ctx context.Context, name string) error {
 	}
 	_, err := k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name}))
 	return err
-}
-
-// DeadLetters returns up to limit dead letters with positions above after.
-func (k *Keeper) DeadLetters(ctx context.Context, name string, after uint64, limit int) ([]oncelog.DeadLetter, error) {
-	_, c, err := k.find(ctx, name, true)
-	if err != nil {
-		return nil, err
-	}
-	letters := []oncelog.DeadLetter{}
-	for _, id := range c.Dead {
-		if id <= after || len(letters) == limit {
-			continue
-		}
-		l, found, err := k.FSM.DeadLetter(name, id)
-		if err != nil {
-			return nil, err
-		}
-		if !found {
-			continue // it has just been removed
-		}
-		record, _, err := k.event(ctx, new(oncelog.ConsumerSettings), id)
-		if err != nil {
-			return nil, err
-		}
-		record.ID = id // even if retention has removed the event
-		letters = append(letters, oncelog.DeadLetter{
-			Record: record, Attempts: int(l.Attempts), Reason: l.Reason, GivenUpAt: time.Unix(0, l.GivenUpAt).UTC(),
-		})
-	}
-	return letters, nil
-}
-
-// RemoveDeadLetter removes a dead letter, or skips an event that keeps failing.
-func (k *Keeper) RemoveDeadLetter(ctx context.Context, name string, id uint64) error {
-	_, _, err := k.find(ctx, name, false)
-	if err != nil {
-		return err
-	}
-	removed := uint64(0)
-	if id > 0 && id < math.MaxUint64 {
-		letter := consumer.Delete{Name: name, Letter: id}
-		if removed, err = k.propose(ctx, name, raftfsm.NewDeleteConsumer(letter)); err != nil {
-			return err
-		}
-	}
-	if removed == 0 {
-		return fmt.Errorf("%w: event %d isn't a dead letter of the consumer %q, and doesn't fail there",
-			oncelog.ErrNotFound, id, name)
-	}
-	return nil
 }

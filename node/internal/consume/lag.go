@@ -31,7 +31,9 @@ type measured struct {
 	done    uint64
 	lag     uint64
 	oldest  time.Time
-	// aside is when the first of the consumer's set-aside events was processed.
+	// nextDue is the due time of the event after reached, if that has ended the count.
+	nextDue time.Time
+	// aside is when the first of the consumer's set-aside events was due.
 	aside time.Time
 	// waiting maps the position of a failing event to the number of events behind it in its lane.
 	waiting map[uint64]uint64
@@ -171,9 +173,7 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 		Lag: min(m.lag+uint64(c.Aside()), oncelog.MaxLag), Oldest: m.oldest,
 		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name),
 		Selection: selectionText(&c.Settings), Origin: k.origin(),
-	}
-	if c.LastDone != 0 {
-		shown.LastDone = time.Unix(0, c.LastDone).UTC()
+		NextDue: m.nextDue, PausedAt: timeOf(c.PausedAt), LastDone: timeOf(c.LastDone),
 	}
 	if f := c.FirstAside(); f != nil {
 		shown.Done = min(shown.Done, f.ID-1)
@@ -185,7 +185,7 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	for _, f := range c.Failing {
 		shown.Waiting += m.waiting[f.ID]
 	}
-	if m.worst.isStuck(k.Clock()) && c.FindFailing(m.worst.id) != nil {
+	if !c.IsPaused() && m.worst.isStuck(k.Clock()) && c.FindFailing(m.worst.id) != nil {
 		shown.Stuck = m.worst.id
 	}
 	if m.isOvertaken {
@@ -199,6 +199,14 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 		shown.Blocked = blockedByDead
 	}
 	return shown
+}
+
+// timeOf converts nanoseconds since 1970. It returns the zero time for 0.
+func timeOf(nanoseconds int64) time.Time {
+	if nanoseconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanoseconds).UTC()
 }
 
 // origin returns the id of the oldest log that this one descends from through backups and
@@ -234,11 +242,13 @@ func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, 
 		}
 		known = &measured{consumer: c, erased: erased, reached: last, worst: worst, isOvertaken: isOvertaken}
 		if f := c.FirstAside(); f != nil {
-			r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
+			r, found, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
 			if err != nil {
 				return *known, err
 			}
-			known.aside = r.ProcessedAt
+			if found {
+				known.aside = r.ProcessedAt.Add(c.Settings.Delay)
+			}
 		}
 		for _, lane := range c.Lanes {
 			known.reached = min(known.reached, lane.Done)
@@ -267,24 +277,36 @@ func (k *Keeper) count(ctx context.Context, m measured, last uint64, until time.
 	sorter, held := newSorter(&c.Settings), heldLanes(c)
 	waiting := make(map[uint64]uint64, len(held))
 	maps.Copy(waiting, m.waiting) // other goroutines read the earlier measurement
+	schedule := k.scheduleOf(c)
+	var notDue *oncelog.Record
 	reached, err := k.read(ctx, until, queryOf(&c.Settings, m.reached), last, func(r oncelog.Record) (more bool) {
 		// Finding an event's lane may mean parsing its payload, so do it only where it matters.
+		lane := -1
 		if r.ID <= ahead || len(held) > 0 {
-			lane := sorter.lane(&r)
+			lane = sorter.lane(&r)
 			if r.ID <= c.Lanes[lane].Done {
 				return true
 			}
-			if failing, ok := held[lane]; ok && r.ID > failing {
-				waiting[failing]++
-			}
+		}
+		if !schedule.isDue(&r) {
+			notDue = new(r)
+			return false
+		}
+		if failing, ok := held[lane]; ok && r.ID > failing {
+			waiting[failing]++
 		}
 		if m.lag == 0 {
 			m.done = r.ID - 1
-			m.oldest = r.ProcessedAt
+			m.oldest = schedule.dueAt(&r)
 		}
 		m.lag++
 		return m.lag < oncelog.MaxLag
 	})
+	m.nextDue = time.Time{}
+	if notDue != nil {
+		m.nextDue = schedule.dueAt(notDue)
+		reached = notDue.ID - 1 // Done must stay before this event, because a sink may seek to it.
+	}
 	m.reached, m.waiting = reached, waiting
 	if m.lag == 0 {
 		m.done = reached

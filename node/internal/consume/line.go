@@ -93,15 +93,17 @@ func (k *Keeper) Waiting() map[string]int {
 }
 
 // wait returns true when another attempt is worthwhile: the consumer has changed, a lease or a
-// pause has ended, there is a new event, or it's time to advance. It returns false when ctx ends.
+// pause has ended, an event is new or due, or it's time to advance. It returns false when ctx ends.
 func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation, advanceAt time.Time) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	arrived := make(chan error, 1)
-	if at.free {
+	pause := k.untilFree(at.consumer)
+	if at.untilDue > 0 {
+		pause = min(pause, at.untilDue) // A new event would be due even later.
+	} else if at.free {
 		go func() { arrived <- k.awaitEvent(ctx, &at.consumer.Settings, at.last) }()
 	}
-	pause := k.untilFree(at.consumer)
 	if passesOver(&at.consumer.Settings) {
 		pause = min(pause, time.Until(advanceAt))
 	}

@@ -25,7 +25,7 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 	o.redeliveries = &consumer.Take{
 		Name: c.Name, Member: d.member, Selection: consumer.SelectionOf(&c.Settings), Dead: d.dead,
 	}
-	if c.IsBlocked() && !d.dead {
+	if c.IsStopped() && !d.dead {
 		return o, nil
 	}
 	if c.RedeliveryClaims(d.member, k.now()) >= consumer.MaxRedeliveryClaims {

@@ -30,7 +30,8 @@ type failure struct {
 // long ones, the last failure is old enough, and with short ones, the event's age keeps many quick
 // attempts from counting.
 func (f *failure) isStuck(now time.Time) bool {
-	isOld := f.id != 0 && now.Sub(f.storedAt) >= stuckAfter
+	// A dead letter that was retried has no attempt yet.
+	isOld := f.attempts > 0 && now.Sub(f.storedAt) >= stuckAfter
 	return isOld && (f.attempts >= stuckAttempts || now.Sub(f.failedAt) >= stuckAfter)
 }
 

@@ -85,11 +85,16 @@ func (c *Clock) Quorum() (time.Time, error) {
 
 // Now returns the time.
 func (c *Clock) Now() time.Time {
-	own := c.Own()
-	if quorum, err := c.Quorum(); err == nil && quorum.Sub(own) > tolerance {
-		return quorum
+	now := c.Own()
+	if quorum, err := c.Quorum(); err == nil && quorum.Sub(now) > tolerance {
+		now = quorum
 	}
-	return own
+	// While a node is down, only its remembered clock can show that this one is behind. With old times, events would be
+	// due too early.
+	if earliest := c.Estimate().Earliest; earliest.Sub(now) > tolerance {
+		return earliest
+	}
+	return now
 }
 
 // QuorumTime returns a time that the clocks of a quorum have reached. This way, a single clock that

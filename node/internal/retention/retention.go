@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -53,6 +54,8 @@ type Trimmer struct {
 	// Uncounted returns the topics that must keep all events for now, because a new meter is still
 	// counting them. It may be nil.
 	Uncounted func() oncelog.TopicPatterns
+	// Consumers returns the consumers that this node has applied. Only Set and Remove need it.
+	Consumers func() consumer.State
 }
 
 // Store finds events to remove. It is a [store.Store].
@@ -70,7 +73,7 @@ func NewTrimmer(g *consensus.Group, cluster part.Cluster, c *leaderclock.Clock, 
 			_, err := g.Leads()
 			return err
 		},
-		Now: c.Quorum, Store: g.Store, Logger: logger,
+		Now: c.Quorum, Store: g.Store, Logger: logger, Consumers: g.FSM.Consumers,
 	}
 }
 
@@ -83,12 +86,22 @@ func (t *Trimmer) All(ctx context.Context) ([]oncelog.RetentionRule, error) {
 }
 
 // Set sets the rule for a topic or a prefix. A rule that was resting becomes active. The error is an
-// [oncelog.ErrInvalid] if the rule is invalid, and an [oncelog.ErrRefused] if there are too many rules.
+// [oncelog.ErrInvalid] if the rule is invalid, and an [oncelog.ErrRefused] if there are too many rules, or if
+// it would remove events before they are due.
 func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 	if err := rule.Validate(); err != nil {
 		return err
 	}
 	rule.Resting = false
+	if rule.MaxAge > 0 {
+		all, err := t.All(ctx)
+		if err != nil {
+			return err
+		}
+		if err := t.checkDelays(all, append(without(all, rule.Topic), rule)); err != nil {
+			return err
+		}
+	}
 	_, err := t.Cluster.Propose(ctx, raftfsm.NewRetention(rule))
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
 		return errTooManyRules
@@ -112,8 +125,29 @@ func (t *Trimmer) Remove(ctx context.Context, topic string) error {
 		}
 		return fmt.Errorf("%w: there is no rule for the topic %q", oncelog.ErrNotFound, topic)
 	}
+	if err := t.checkDelays(all, without(all, topic)); err != nil { // A more general rule then applies.
+		return err
+	}
 	_, err = t.Cluster.Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
 	return err
+}
+
+func without(rules []oncelog.RetentionRule, topic string) []oncelog.RetentionRule {
+	return slices.DeleteFunc(slices.Clone(rules), func(r oncelog.RetentionRule) bool { return r.Topic == topic })
+}
+
+// checkDelays returns an error if new rules would remove a consumer's events before they are due, and the old ones don't.
+func (t *Trimmer) checkDelays(before, after []oncelog.RetentionRule) error {
+	for _, c := range t.Consumers().All() {
+		// A rule and a delay that were set at the same time must not prevent all other changes.
+		if _, found := ruleset.Undercutting(before, &c.Settings); found {
+			continue
+		}
+		if err := ruleset.CheckDelay(after, c.Name, &c.Settings); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Cutoff returns the position of the first event that a rule with this age would keep. Unlike the rule, it counts an
@@ -275,6 +309,22 @@ func (t *Trimmer) firstYoung(now time.Time, age time.Duration) (uint64, error) {
 	return min(byClocks, byLog), err
 }
 
+// LastAged returns the position of the last event that has certainly reached an age by the log's own time, or 0.
+func (t *Trimmer) LastAged(age time.Duration) uint64 {
+	last, _ := lastBefore(t.TimeCheckpoints(), int64(t.Tick())-age.Milliseconds())
+	return last
+}
+
+// lastBefore returns the last event of the newest checkpoint that isn't after a point in the log's own time.
+func lastBefore(checkpoints []raftfsm.TimeCheckpoint, tick int64) (last uint64, found bool) {
+	for _, m := range slices.Backward(checkpoints) {
+		if int64(m.Tick) <= tick {
+			return m.Last, true
+		}
+	}
+	return 0, false
+}
+
 // firstAfter returns the position of the first event that may have been stored after a point in the
 // log's own time.
 func (t *Trimmer) firstAfter(tick int64) (uint64, error) {
@@ -282,10 +332,8 @@ func (t *Trimmer) firstAfter(tick int64) (uint64, error) {
 	if len(checkpoints) == 0 {
 		return 1, nil
 	}
-	for _, m := range slices.Backward(checkpoints) {
-		if int64(m.Tick) <= tick {
-			return m.Last + 1, nil
-		}
+	if last, found := lastBefore(checkpoints, tick); found {
+		return last + 1, nil
 	}
 	// An earlier version has stored the events before the first checkpoint. Only the clocks show
 	// how old they were at that time.

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -40,6 +41,7 @@ func (l *fakeLog) trimmer() *Trimmer {
 		l.began = time.Now()
 	}
 	return &Trimmer{
+		Consumers: func() consumer.State { return consumer.State{} },
 		Cluster: &part.Funcs{
 			ProposeFunc: func(_ context.Context, operations ...raftfsm.Operation) (uint64, error) {
 				l.mu.Lock()

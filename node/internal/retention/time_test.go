@@ -50,8 +50,8 @@ func newTimedLog(t *testing.T, clocks ...time.Duration) *timedLog {
 	l := &timedLog{t: t, store: s, fsm: fsm, clocks: clocks}
 	l.Trimmer = &Trimmer{
 		Cluster: &part.Funcs{ProposeFunc: l.propose, CatchUpFunc: func(context.Context) error { return nil }},
-		Leads:   func() error { return nil },
-		Rules:   fsm.Retention, TimeCheckpoints: fsm.TimeCheckpoints, Tick: func() uint64 { return uint64((l.ran - l.down).Milliseconds()) },
+		Leads:   func() error { return nil }, Consumers: fsm.Consumers,
+		Rules: fsm.Retention, TimeCheckpoints: fsm.TimeCheckpoints, Tick: func() uint64 { return uint64((l.ran - l.down).Milliseconds()) },
 		Now: func() (time.Time, error) {
 			var voters []uuid.UUID
 			answers := make(map[uuid.UUID]membership.Status)

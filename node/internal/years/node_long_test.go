@@ -105,7 +105,7 @@ func (n *agingNode) start() {
 	require.NoError(n.t, err)
 	n.fsm, err = raftfsm.New(n.store, func(err error) { n.t.Error(err) })
 	require.NoError(n.t, err)
-	n.keeper = &consume.Keeper{Cluster: n, FSM: n.fsm, Store: n.store, Self: agingSelf}
+	n.keeper = &consume.Keeper{Knows: func(context.Context, raftfsm.Kind) error { return nil }, Cluster: n, FSM: n.fsm, Store: n.store, Self: agingSelf}
 	n.keeper.Start()
 	settle()
 }
@@ -209,7 +209,8 @@ func (n *agingNode) verify() {
 
 func (n *agingNode) trimmer() *retention.Trimmer {
 	return &retention.Trimmer{
-		Cluster: n, Store: n.store, Rules: n.fsm.Retention, Tick: n.tick, TimeCheckpoints: n.fsm.TimeCheckpoints,
+		Consumers: n.fsm.Consumers,
+		Cluster:   n, Store: n.store, Rules: n.fsm.Retention, Tick: n.tick, TimeCheckpoints: n.fsm.TimeCheckpoints,
 		Leads: func() error { return nil }, Now: func() (time.Time, error) { return n.now, nil },
 		Logger: slog.New(slog.DiscardHandler),
 	}

@@ -20,9 +20,10 @@ const (
 	Thresholds  = 12 // a meter's thresholds
 	NoticeRules = 13 // a balance's thresholds with the new rules
 	Changes     = 14 // a change of a meter, its protection, or a meter with aliases
+	Jobs        = 15 // any operation of KindJobs
 
 	// Latest is the highest version that this program knows.
-	Latest = Changes
+	Latest = Jobs
 )
 
 // ForMeter returns the version that a new meter requires.

@@ -73,6 +73,7 @@ func consumerKeys(s *oncelog.ConsumerSettings) []key {
 		{"lanes", &s.Lanes},
 		{"lease", &s.Lease},
 		{"attempts", (*attempts)(&s.MaxAttempts)},
+		{"delay", (*flagtype.Delay)(&s.Delay)},
 		{"after", (*flagtype.Position)(&s.After)},
 	}
 }
@@ -129,6 +130,8 @@ func (k key) set(value any) (err error) {
 		**field, err = parseNumber(text, 0)
 	case *time.Duration:
 		err = flagtype.Seconds(field).Set(text)
+	case *flagtype.Delay:
+		err = field.Set(text)
 	case *flagtype.Size:
 		err = field.Set(text)
 	case *flagtype.Position:
@@ -236,6 +239,8 @@ func (k key) text() string {
 		}
 	case *time.Duration:
 		return unlessZero(*field, quote(flagtype.DurationText(*field)))
+	case *flagtype.Delay:
+		return unlessZero(max(*field, 0), quote(field.String()))
 	case *flagtype.Size:
 		return unlessZero(*field, sizeText(uint64(*field)))
 	case *flagtype.Position:

@@ -92,6 +92,7 @@ func compare(f *File, s *state) *Plan {
 	for _, r := range mostSpecificFirst(f.rules) {
 		p.planRule(r)
 	}
+	p.planDelays()
 	p.doubtRuleNames()
 	takeStock(p, kindSchema, oncelog.MaxSchemas, f.schemas, s.schemas, func(s oncelog.Schema) string { return s.Topic })
 	takeStock(p, kindMeter, oncelog.MaxMeters, f.meters, s.meters, func(m oncelog.MeterStatus) string { return m.Name })

@@ -42,6 +42,8 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 			reselects = d.key
 		case "lease":
 			put.Lease = c.want.Lease
+		case "delay":
+			put.Delay = c.want.Delay
 		case "attempts":
 			put.MaxAttempts = c.want.MaxAttempts
 		}
@@ -58,6 +60,9 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 		if !p.state.may(access.Consume) {
 			p.needAdmin(c.table, reselects)
 		}
+	case put.Delay != 0 && put.Delay < has.Delay:
+		step.Loss = true
+		step.Detail += ", delivers waiting events earlier"
 	case preview.IsTighter(has.MaxAttempts, put.MaxAttempts):
 		step.Loss = true
 		step.Detail += ", can turn failing events into dead letters"
@@ -88,6 +93,7 @@ func (p *Plan) listOmittedSettings() {
 		}
 		defaults := oncelog.ConsumerSettings{Lease: oncelog.DefaultLease, MaxAttempts: oncelog.NoLimit}
 		set := oncelog.ConsumerSettings{Lease: cmp.Or(has.Lease, defaults.Lease), MaxAttempts: cmp.Or(has.MaxAttempts, defaults.MaxAttempts)}
+		set.Delay = has.Delay
 		for _, d := range differences(consumerKeys, defaults, set) {
 			if c.values[d.key] == nil {
 				p.add(c.table, Step{Action: Leave, Detail: d.key + " " + d.to + " isn't in the file"})
@@ -103,6 +109,7 @@ func completed(want, has oncelog.ConsumerSettings) oncelog.ConsumerSettings {
 		Topics: asSet(topicsOf(want)), Source: want.Source, Where: asSet(query.Canonical(want.Where)),
 		Key: cmp.Or(want.Key, has.Key), Lanes: cmp.Or(want.Lanes, has.Lanes),
 		Lease: cmp.Or(want.Lease, has.Lease), MaxAttempts: cmp.Or(want.MaxAttempts, has.MaxAttempts),
+		Delay: cmp.Or(want.Delay, has.Delay),
 	}
 }
 

@@ -88,6 +88,11 @@ func (p *Plan) warnOfMeters(r listed[oncelog.RetentionRule]) {
 
 // finalRules returns what finds a topic's rule once the whole file is applied.
 func (p *Plan) finalRules() func(topic string) oncelog.RetentionRule {
+	return ruleset.Finder(p.finalRuleList())
+}
+
+// finalRuleList returns the rules once the whole file is applied, by topic.
+func (p *Plan) finalRuleList() []oncelog.RetentionRule {
 	byTopic := make(map[string]oncelog.RetentionRule)
 	for _, r := range p.state.rules {
 		byTopic[r.Topic] = r
@@ -95,7 +100,7 @@ func (p *Plan) finalRules() func(topic string) oncelog.RetentionRule {
 	for _, r := range p.file.rules {
 		byTopic[r.want.Topic] = r.want
 	}
-	return ruleset.Finder(slices.Collect(maps.Values(byTopic)))
+	return slices.SortedFunc(maps.Values(byTopic), func(a, b oncelog.RetentionRule) int { return cmp.Compare(a.Topic, b.Topic) })
 }
 
 // tryRules adds how many events of each topic a tighter rule removes now.

@@ -154,12 +154,13 @@ class Client {
      * If `signal` interrupts `handle`, the event goes back without using an attempt.
      */
     async consume(name, handle, options = {}) {
-        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, ...others } = options;
+        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = options;
         await new worker_js_1.Worker(this.#cluster, name, handle, signal).run(create, {
             topics: topics && (0, queries_js_1.names)(topics),
             where: where && (0, queries_js_1.conditions)(where),
             lease_seconds: leaseSeconds,
             max_attempts: maxAttempts,
+            delay_seconds: delaySeconds,
             ...others,
         });
     }

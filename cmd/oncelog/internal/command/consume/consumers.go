@@ -45,7 +45,8 @@ To create a consumer, run "oncelog consume".`,
 		}
 		return showConsumers(c, q.Output, consumers)
 	})
-	cmd.AddCommand(newConsumersShow(c), newConsumersSeek(c), newConsumersDead(c), newConsumersRemove(c))
+	cmd.AddCommand(newConsumersShow(c), newConsumersSeek(c), newConsumersDead(c), newConsumersRemove(c),
+		newConsumersPause(c), newConsumersResume(c))
 	return cmd
 }
 
@@ -67,6 +68,9 @@ func showConsumers(c *console.Console, output string, consumers []oncelog.Consum
 	}
 	t.Render()
 	for i := range consumers {
+		if s := &consumers[i]; !s.NextDue.IsZero() {
+			c.Print("%s", c.Wrap(fmt.Sprintf("The next event of %s is due at %s.", s.Name, dueText(s))))
+		}
 		printStuck(c, &consumers[i])
 	}
 	return nil
@@ -91,6 +95,10 @@ func printStuck(c *console.Console, s *oncelog.Consumer) {
 		return
 	case s.Blocked != "":
 		text = s.Name + " delivers no events: " + s.Blocked
+	case !s.PausedAt.IsZero():
+		text = fmt.Sprintf("%s has been paused for %s. To continue, run:", s.Name, waitText(s.PausedAt))
+		c.Print("%s\n  oncelog consumers resume %s", c.Paint(console.Orange, c.Wrap(text)), s.Name)
+		return
 	case s.Stuck != 0:
 		text = fmt.Sprintf("%s is stuck: event %d has been failing for minutes, with %s held up",
 			s.Name, s.Stuck, english.Count(s.Waiting, "event"))
@@ -116,6 +124,22 @@ func lagEvents(lag uint64) string {
 	}
 	return lagText(lag) + " events"
 }
+
+// hasWork reports whether a consumer has events to do, now or later.
+func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || !s.NextDue.IsZero() }
+
+// workText names these events. Nodes don't count those that aren't due.
+func workText(s *oncelog.Consumer) string {
+	switch {
+	case s.NextDue.IsZero():
+		return lagEvents(s.Lag)
+	case s.Lag == 0:
+		return "delayed events"
+	}
+	return lagEvents(s.Lag) + " and further delayed events"
+}
+
+func dueText(s *oncelog.Consumer) string { return s.NextDue.UTC().Format(time.RFC3339) }
 
 // waitText returns how long an event has waited, or "-" if there is none.
 func waitText(since time.Time) string {
@@ -180,9 +204,15 @@ func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error 
 	t.AppendRow([]any{"lanes", s.Lanes})
 	t.AppendRow([]any{"lease", flagtype.DurationText(s.Lease)})
 	t.AppendRow([]any{"attempts", attempts})
+	if s.Delay > 0 {
+		t.AppendRow([]any{"delay", flagtype.DurationText(s.Delay)})
+	}
 	t.AppendRow([]any{"done up to", s.Done})
 	t.AppendRow([]any{"to do", lagText(s.Lag)})
 	t.AppendRow([]any{"oldest", waitText(s.Oldest)})
+	if !s.NextDue.IsZero() {
+		t.AppendRow([]any{"next due", dueText(s)})
+	}
 	t.AppendRow([]any{"last done", agoText(s.LastDone)})
 	t.AppendRow([]any{"dead letters", console.Number(s.Dead)})
 	t.AppendRow([]any{"failing", console.Number(s.Failing)})

@@ -19,19 +19,20 @@ func newConsumersDead(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	cmd := consumerCommand(&q, &cobra.Command{
 		Use:   "dead NAME",
-		Short: "Show and remove the dead letters of a consumer",
+		Short: "Show, retry and remove the dead letters of a consumer",
 		Long: `Show the dead letters of a consumer: events that it has stopped retrying.
 
-To process them again, run "oncelog consume NAME --dead -- COMMAND". A consumer
-with 10,000 dead letters delivers no events until you process or remove some.`,
+A consumer with 10,000 dead letters delivers no events until you retry or remove
+some. To process them with another command than the workers have, run
+"oncelog consume NAME --dead -- COMMAND".`,
 		Example: `  oncelog consumers dead mailer
-  oncelog consume mailer --dead -- ./send-mail
+  oncelog consumers dead retry mailer --all
   oncelog consumers dead remove mailer 54107`,
 		Args: checkDeadArgs,
 	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
 		return showDead(ctx, c, q.Output, log, name)
 	})
-	cmd.AddCommand(newConsumersDeadRemove(c))
+	cmd.AddCommand(newConsumersDeadRemove(c), newConsumersDeadRetry(c))
 	return cmd
 }
 
@@ -79,12 +80,9 @@ The consumer doesn't retry these events any more. They stay in the log.`,
 			return cli.Usagef("give the ids of the events: " +
 				`"oncelog consumers dead NAME" and "oncelog consumers show NAME" list them`)
 		}
-		ids := make([]uint64, len(args))
-		for i, text := range args {
-			var err error
-			if ids[i], err = strconv.ParseUint(text, 10, 64); err != nil {
-				return cli.Usagef("%q is not the id of an event", text)
-			}
+		ids, err := parseEventIDs(args)
+		if err != nil {
+			return err
 		}
 		for _, id := range ids {
 			if err := log.RemoveDeadLetter(ctx, name, id); err != nil {
@@ -95,4 +93,14 @@ The consumer doesn't retry these events any more. They stay in the log.`,
 		}
 		return nil
 	})
+}
+
+func parseEventIDs(args []string) (ids []uint64, err error) {
+	ids = make([]uint64, len(args))
+	for i, text := range args {
+		if ids[i], err = strconv.ParseUint(text, 10, 64); err != nil {
+			return nil, cli.Usagef("%q is not the id of an event", text)
+		}
+	}
+	return ids, nil
 }

@@ -29,7 +29,7 @@ Without a terminal, it then needs --yes.`,
 		if err != nil {
 			return err
 		}
-		if s.Lag > 0 || s.Dead > 0 {
+		if hasWork(&s) || s.Dead > 0 {
 			if err := asking.Confirm(ctx, c, removalWarning(&s)); err != nil {
 				return err
 			}
@@ -47,10 +47,10 @@ Without a terminal, it then needs --yes.`,
 // removalWarning names the work that is lost with a consumer.
 func removalWarning(s *oncelog.Consumer) string {
 	dead := english.Count(s.Dead, "dead letter")
-	if s.Lag == 0 {
+	if !hasWork(s) {
 		return fmt.Sprintf("This drops the %s of %s.", dead, s.Name)
 	}
-	waiting := fmt.Sprintf("This drops the %s that %s still has to do", lagEvents(s.Lag), s.Name)
+	waiting := fmt.Sprintf("This drops the %s that %s still has to do", workText(s), s.Name)
 	if s.Dead == 0 {
 		return waiting + "."
 	}

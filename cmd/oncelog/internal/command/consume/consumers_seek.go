@@ -49,7 +49,7 @@ first. Without a terminal, it then needs --yes.`,
 		if err != nil {
 			return err
 		}
-		if s.Lag > 0 && after > s.Done {
+		if hasWork(&s) && after > s.Done {
 			if err := asking.Confirm(ctx, c, skipWarning(&s, after)); err != nil {
 				return err
 			}
@@ -71,9 +71,9 @@ first. Without a terminal, it then needs --yes.`,
 // skipWarning names the work that a consumer skips if it continues after a later position.
 func skipWarning(s *oncelog.Consumer, after uint64) string {
 	if after == oncelog.Newest {
-		return fmt.Sprintf("This skips the %s that %s still has to do.", lagEvents(s.Lag), s.Name)
+		return fmt.Sprintf("This skips the %s that %s still has to do.", workText(s), s.Name)
 	}
-	return fmt.Sprintf("%s still has %s to do, and this skips everything up to event %d.", s.Name, lagEvents(s.Lag), after)
+	return fmt.Sprintf("%s still has %s to do, and this skips everything up to event %d.", s.Name, workText(s), after)
 }
 
 // seekPosition returns the position that an argument of seek stands for.

@@ -28,7 +28,7 @@ func (o *consumeOptions) checkDead(flags *pflag.FlagSet, name string, command []
 // rejectChanges returns an error if a flag changes the consumer, or is among others. mode is the flag that forbids it.
 func rejectChanges(flags *pflag.FlagSet, mode string, others ...string) error {
 	changing := []string{
-		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "after", "change-topics",
+		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "delay", "after", "change-topics",
 	}
 	for _, flag := range append(changing, others...) {
 		if flags.Changed(flag) {

@@ -64,7 +64,7 @@ func (o *consumeOptions) await(
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	lost := query.DroppedEvents(&c.ConsumerSettings, s)
 	// A node counts the lag for only a second, so it may not reach the first event that meets the conditions.
-	isDone := c.Lag == 0 && len(c.Where) == 0
+	isDone := c.Lag == 0 && c.NextDue.IsZero() && len(c.Where) == 0
 	switch {
 	case lost == "" || c.Asked.IsZero() && isDone:
 		return nil

@@ -1,0 +1,71 @@
+package consume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/ruleset"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
+)
+
+// lookAgainAfter limits the wait for an event that isn't due, because a clock may be corrected in the meantime.
+const lookAgainAfter = 500 * time.Millisecond
+
+// schedule tells which of a consumer's events are due at one moment. processed_at never decreases, so if one event
+// isn't due, no later one is.
+type schedule struct {
+	delay time.Duration
+	// now is a time that most clocks have reached. It's zero while they are unknown.
+	now time.Time
+	// aged is the last event whose age the log's own time proves. That only matters after a leader's clock was
+	// ahead, because processed_at then stays ahead, possibly for years.
+	aged uint64
+}
+
+func (k *Keeper) scheduleOf(c *consumer.Consumer) schedule {
+	delay := c.Settings.Delay
+	if delay == 0 {
+		return schedule{}
+	}
+	return schedule{delay: delay, now: k.Earliest(), aged: k.LastAged(delay)}
+}
+
+func (s schedule) dueAt(r *oncelog.Record) time.Time { return r.ProcessedAt.Add(s.delay) }
+
+func (s schedule) isDue(r *oncelog.Record) bool {
+	return s.delay == 0 || r.ID <= s.aged || !s.dueAt(r).After(s.now)
+}
+
+// untilDue returns how long a worker should wait for an event that isn't due. The result is positive.
+func (s schedule) untilDue(r *oncelog.Record) time.Duration {
+	// Rounding up joins the events of a steady stream into fewer claims.
+	return min(s.dueAt(r).Sub(s.now), lookAgainAfter).Truncate(timerMargin) + timerMargin
+}
+
+// checkDelay returns an error unless a consumer can get new settings. existing is nil for a new consumer.
+func (k *Keeper) checkDelay(ctx context.Context, put *consumer.Put, existing, changed *consumer.Consumer) error {
+	s := &changed.Settings
+	// Workers repeat their settings at each start, which must keep working even if a rule has slipped past the check.
+	if existing == nil || existing.Settings.Delay != s.Delay || !slices.Equal(existing.Settings.Topics, s.Topics) {
+		if err := ruleset.CheckDelay(k.FSM.Retention(), changed.Name, s); err != nil {
+			return err
+		}
+	}
+	if put.Settings.Delay == 0 {
+		return nil
+	}
+	return k.needJobs(ctx, "give a consumer a delay")
+}
+
+// needJobs returns an error unless all members know [raftfsm.KindJobs]. The leader checks that too, but its rejection
+// would be retried until the request times out.
+func (k *Keeper) needJobs(ctx context.Context, action string) error {
+	if err := k.Knows(ctx, raftfsm.KindJobs); err != nil {
+		return fmt.Errorf("%w before you %s", err, action)
+	}
+	return nil
+}

@@ -35,6 +35,8 @@ func TestARejectedRequestRaisesNoFormat(t *testing.T) {
 	c.wantRejected("DELETE /consumers/c", "", 404)
 	c.wantRejected("POST /consumers/c/seek", `{"after":0}`, 404)
 	c.wantRejected("POST /consumers/c/ack", `{"claim":1}`, 404)
+	c.wantRejected("POST /consumers/c/pause", "", 404)
+	c.wantRejected("POST /consumers/c/dead/retry", `{"all":true}`, 404)
 	c.wantRejected("PUT /schemas?topic=usage", `{"type":7}`, 422)
 	c.wantRejected("DELETE /schemas?topic=usage", "", 404)
 	c.wantRejected("POST /erasures", `{"ids":[9]}`, 409)
@@ -51,6 +53,9 @@ func TestARejectedRequestRaisesNoFormat(t *testing.T) {
 
 	c.want("PUT /consumers/c", `{"topics":["a"]}`, 201)
 	c.wantRejected("PUT /consumers/c", `{"lanes":2,"where":["n>1"]}`, 409)
+	c.wantRejected("PUT /consumers/c", `{"lanes":2,"delay_seconds":1}`, 409)
+	c.wantRejected("POST /consumers/c/dead/retry", `{"all":true}`, 200, `"retried":0`)
+	c.wantRejected("POST /consumers/c/resume", "", 200)
 	c.want("PUT /meters/m", `{"topics":["a"]}`, 201)
 	c.wantRejected("PUT /meters/m/keep", `{"keep":"1h"}`, 422)
 	for _, fields := range []string{`"window":"6h"`, `"window":"day","keep":"1d"`, `"also":{"max":["n"]}`, `"sum":"n","grants":"g"`} {

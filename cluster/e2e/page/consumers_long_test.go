@@ -102,3 +102,30 @@ func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
 	page.Await(browsertest.Rows(".workers tbody tr"), `host\|\d+, \d+\|\d\|in \d+ s`)
 	require.Empty(t, page.Messages())
 }
+
+func TestPageShowsDelaysAndPausesAndRetriesADeadLetter(t *testing.T) {
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
+	log, ctx := n.Client(), t.Context()
+	publishPayloads(t, n, "order", `{"total":1}`)
+	_, err := log.Consumer(ctx, "reminders", oncelog.ConsumerSettings{Delay: 72 * time.Hour})
+	require.NoError(t, err)
+	page := browsertest.Open(t, n.URL()+"/#consumers")
+	page.Await(browsertest.Text("#consumer p"), `It has processed all events that are due\. The next one is due in 2 days\.`)
+	page.Await(browsertest.Text("#consumer dl"), `(?s).*Delay\s*3 days.*`)
+
+	publishPayloads(t, n, "refund", `{"total":1}`, `{"total":2}`)
+	failEvents(t, n, "refunds", "refund", "no such account")
+	_, err = log.PauseConsumer(ctx, "refunds")
+	require.NoError(t, err)
+	page.Await(browsertest.Rows("#consumer-list a"), `refunds\|paused\|lag 1, 1 dead letter\nreminders\|waiting\|lag 0`)
+	page.ClickOn(`#consumer-list a[href$="refunds"]`)
+	page.Await(browsertest.Text("#consumer p"), `It was paused .+ ago\. To continue, run "oncelog consumers resume refunds"\.`)
+	picture(page, "paused")
+	page.Click("Retry event 2 for refunds")
+	page.Click("Retry")
+	page.Await(browsertest.Text("#consumer .dead"), "")
+	state, err := log.ConsumerState(ctx, "refunds")
+	require.NoError(t, err)
+	require.Equal(t, [2]int{0, 2}, [2]int{state.Dead, state.Failing})
+	require.Empty(t, page.Messages())
+}

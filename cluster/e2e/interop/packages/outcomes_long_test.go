@@ -44,3 +44,18 @@ func TestAHandlerChoosesThePauseBeforeItsRetry(t *testing.T) {
 		require.InDelta(s, 24*time.Hour, failure.Left, float64(time.Hour))
 	})
 }
+
+func TestAWorkerSetsADelayAndGetsRetriedLetters(t *testing.T) {
+	each(t, func(s *scene) {
+		w := s.worker(s.log, with{"delay_seconds": 1})
+		s.fill(obj{"n": 0})
+		w.call("take").ok()
+		require.Equal(s, time.Second, s.consumer().Delay)
+		w.call("finish", obj{"reason": "no such account"})
+		s.await("the dead letter", func() bool { return s.consumer().Dead == 1 })
+		_, err := s.nodes.log.RetryAllDeadLetters(s.Context(), s.name)
+		require.NoError(s, err)
+		w.handle(0, "")
+		s.await("the retry", func() bool { return s.consumer().Lag == 0 })
+	})
+}

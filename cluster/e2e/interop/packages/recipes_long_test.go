@@ -57,3 +57,9 @@ func TestSubscriptionsRenewWithoutAJob(t *testing.T) {
 	python := program(t, "python")
 	t.Log(run(t, "", environment(binary(t)), python, "testdata/subscriptions_test.py"))
 }
+
+func TestTheRecipeForCancelingAJob(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	t.Log(run(t, "", environment(ownNodes(t, cluster.Options{Nodes: 1}).targets()), python, "testdata/canceling_test.py"))
+}

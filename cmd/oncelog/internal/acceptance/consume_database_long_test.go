@@ -147,3 +147,31 @@ func TestConsumeAfterTheDatabaseWentBack(t *testing.T) {
 	consume("locked", "locked:secret")
 	replica.Await(all, seen)
 }
+
+func TestASinkKeepsItsCheckpointBeforeDelayedEventsAndAppliesARetriedLetterOnce(t *testing.T) {
+	t.Parallel()
+	server, target := postgrestest.New(t), nodeWithPayments(t)
+	server.Query(`CREATE TABLE seen (id bigint CONSTRAINT broken CHECK (id <> 2))`)
+	consume := func(delay string) *backgroundCommand {
+		return startCommand(t, "consume", "seen", "--timeout=1m", "--attempts=1", "--delay="+delay, target,
+			"--to", server.URL("postgres"), "--sql", "INSERT INTO seen VALUES (@id)")
+	}
+	const seen, checkpoint = `SELECT string_agg(id::text, ' ' ORDER BY id) FROM seen`, `SELECT position FROM oncelog_checkpoints`
+	first := consume("0")
+	server.Await("1 3 4", seen)
+	server.Await("4", checkpoint)
+	require.Equal(t, cli.ExitGood, first.end())
+
+	second := consume("1h")
+	second.err.Find(t, "press Ctrl-C to stop")
+	good(t, strings.ReplaceAll(payments, `"P`, `"Q`), "publish", target)
+	server.Query(`ALTER TABLE seen DROP CONSTRAINT broken`)
+	good(t, "", "consumers", "dead", "retry", "seen", "2", target)
+	server.Await("1 2 3 4", seen)
+	require.Equal(t, cli.ExitGood, second.end())
+	require.Equal(t, "t", server.Query(`SELECT position <= 4 FROM oncelog_checkpoints`))
+
+	consume("0")
+	server.Await("8", checkpoint)
+	require.Equal(t, "1 2 3 4 5 6 7 8", server.Query(seen))
+}

@@ -165,7 +165,7 @@ func (c *Client) ResumeConsumer(ctx context.Context, name string) (oncelog.Consu
 }
 
 // RetryDeadLetters gives dead letters back to a consumer's workers, with no attempt used, and returns their number.
-// It takes up to [oncelog.MaxRetriedLetters] ids, and ignores those that aren't dead letters.
+// It takes up to [oncelog.MaxRetriedLetters] ids, and ignores ids that aren't dead letters.
 func (c *Client) RetryDeadLetters(ctx context.Context, name string, ids ...uint64) (uint64, error) {
 	if len(ids) == 0 {
 		return 0, nil

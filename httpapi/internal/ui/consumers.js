@@ -152,15 +152,15 @@ function workers({ claims = [], asked_at: asked }) {
 function deadLetters({ name, dead: count }) {
   const row = (d) => [
     eventCell(d), d.reason || 'no reason given', whole(d.attempts), ago(d.given_up_at),
-    retryButton(name, { ids: [d.id] }, 'Retry', `Retry event ${d.id} for ${name}`),
-    removeButton(name, d.id, 'Remove', `Remove dead letter ${whole(d.id)}?`, `${name} will never process this event, even if you retry its dead letters.`),
+    h('span', {}, retryButton(name, { ids: [d.id] }, 'Retry', `Retry event ${d.id} for ${name}`), ' ',
+      removeButton(name, d.id, 'Remove', `Remove dead letter ${whole(d.id)}?`, `${name} will never process this event, even if you retry its dead letters.`)),
   ];
   const showMore = () => {
     dead.wanted += deadPage;
     watch();
   };
   return count > 0 && section('dead', 'Dead letters',
-    table(['Event', 'Reason', 'Attempts', 'Last attempt', '', ''], dead.letters.map(row)),
+    table(['Event', 'Reason', 'Attempts', 'Last attempt', ''], dead.letters.map(row)),
     count > dead.letters.length && h('button', { type: 'button', click: showMore }, 'Show more dead letters'),
     count > 1 && retryButton(name, { all: true }, 'Retry all', `Retry all dead letters of ${name}`));
 }

@@ -15,7 +15,7 @@ import (
 // lookAgainAfter limits the wait for an event that isn't due, because a clock may be corrected in the meantime.
 const lookAgainAfter = 500 * time.Millisecond
 
-// schedule tells which of a consumer's events are due at one moment. processed_at never decreases, so if one event
+// schedule decides which of a consumer's events are due at one moment. processed_at never decreases, so if one event
 // isn't due, no later one is.
 type schedule struct {
 	delay time.Duration

@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
-// newEarlierOutbox returns tables of 0.13.0, in which the row "aside" and the orders 4 to 6 aren't sent.
+// newEarlierOutbox returns tables of 0.13.0. The row "aside" and the orders 4 to 6 aren't sent.
 func newEarlierOutbox(t *testing.T) *outboxDB {
 	db := &outboxDB{postgrestest.New(t), t}
 	db.Query(unpackEarlierFiles(t, "outbox-0.13.0").read("outbox.sql"))

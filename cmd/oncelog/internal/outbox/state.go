@@ -50,7 +50,7 @@ const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
 	`('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('jit', 'off')) AS settings (name, value);`
 
 const (
-	// thisServer differs in each copy of a database, but also after each restart.
+	// thisServer differs in each copy of a database, and changes at each restart.
 	thisServer = `(SELECT to_char(pg_postmaster_start_time() AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US') || ' ' || oid::text
 		FROM pg_database WHERE datname = current_database())`
 	isComplete = `(SELECT count(DISTINCT conrelid) = 3 FROM pg_constraint

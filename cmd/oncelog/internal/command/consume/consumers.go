@@ -128,7 +128,7 @@ func lagEvents(lag uint64) string {
 // hasWork reports whether a consumer has events to do, now or later.
 func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || !s.NextDue.IsZero() }
 
-// workText names these events. Nodes don't count those that aren't due.
+// workText names these events. Nodes don't count events that aren't due.
 func workText(s *oncelog.Consumer) string {
 	switch {
 	case s.NextDue.IsZero():

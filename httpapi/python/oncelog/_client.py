@@ -41,18 +41,23 @@ class AsyncClient:
     ) -> None:
         ca_file = ca_file or os.environ.get("ONCELOG_CA_FILE")
         urls = _settings.targets(targets, secure=bool(ca_file))
-        self.__setstate__(_settings.Settings(
-            [str(url) for url in urls], _settings.Token(token), _settings.tls(ca_file, urls),
-            source or socket.gethostname(), timeout))
+        # The two underscores keep the name apart from a subclass's attributes.
+        self.__settings = _settings.Settings(
+            [str(url) for url in urls], _settings.Token(token), _settings.tls(ca_file, urls), timeout)
+        self._nodes = self.__new_nodes()
+        self._source = source or socket.gethostname()
 
-    def __getstate__(self) -> _settings.Settings:
-        return self._state
+    def __new_nodes(self) -> Nodes:
+        urls, token, tls, timeout = self.__settings
+        return Nodes([httpx.URL(url) for url in urls], token, timeout, type(self)._runtime(tls))
 
-    def __setstate__(self, settings: _settings.Settings) -> None:
-        urls = [httpx.URL(url) for url in settings.urls]
-        self._state = settings
-        self._nodes = Nodes(urls, settings.token, settings.timeout, type(self)._runtime(settings.tls))
-        self._source = settings.source
+    def __getstate__(self) -> dict[str, Any]:
+        # A copy opens its own connections.
+        return {name: value for name, value in vars(self).items() if name != "_nodes"}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._nodes = self.__new_nodes()
 
     async def publish(
         self, topic: str, payload: Payload, *, event_id: str | None = None, timestamp: Time | None = None,

@@ -64,12 +64,11 @@ class Token:
 
 
 class Settings(NamedTuple):
-    """A client's settings, after the defaults were applied. They are all that a pickled client contains."""
+    """How a client reaches the nodes, after the defaults were applied. Unlike its connections, it can be pickled."""
 
     urls: list[str]
     token: Token
     tls: Callable[[], ssl.SSLContext]
-    source: str
     timeout: float
 
 

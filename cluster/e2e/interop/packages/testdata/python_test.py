@@ -1,5 +1,6 @@
 """What only the Python package has. The cluster in ONCELOG_TARGETS has the meter "tokens"."""
 import asyncio
+import copy
 import enum
 import itertools
 import multiprocessing
@@ -175,6 +176,14 @@ class Blocking(Customer, unittest.TestCase):
             ids += pool.starmap_async(publish_with, [(client, self.name) for client in copies]).get(120)
         self.assertEqual([(event["id"], event["source"]) for event in log.events(topics=self.name)],
                          [(position, "parent") for position in ids])
+
+    def test_a_copy_of_a_client_keeps_added_attributes(self):
+        for kind in (oncelog.Client, oncelog.AsyncClient):
+            client = kind(timeout=60)
+            client.plan = "pro"
+            for twin in (copy.copy(client), pickle.loads(pickle.dumps(client))):
+                self.assertEqual(twin.plan, "pro")
+                publish_with(twin, self.name)
 
     def test_threads_and_forks_get_their_own_responses(self):
         def publish(worker):

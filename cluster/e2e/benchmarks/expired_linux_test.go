@@ -36,7 +36,8 @@ const (
 //
 // bytes-ratio compares what a day's round writes with the same removal in a log a tenth the size. rate-ratio compares the rate
 // of four publishers of batches during a day's round with their rate before and after it, and is the median of the turns.
-// first-rate-ratio is for the first round, which covers half the log. Run at most 20 turns.
+// first-rate-ratio is for the first round, which covers half the log. ms/total is the mean time of a sum over a kept topic
+// without publishers, and ms/total-in-round is the same during a day's round. Run at most 20 turns.
 func BenchmarkDailyRound(b *testing.B) {
 	events := benchSize(b, eventsVariable, 10_000_000)
 	perDay := events / expiringShare / logDays
@@ -49,6 +50,9 @@ func BenchmarkDailyRound(b *testing.B) {
 	large := startExpiringLog(b, events)
 	firstRatio, firstTook := large.rateDuringRound(func() { large.remove(large.kept / 2) })
 	largeBytes := large.bytesOfRound(perDay)
+	large.remove(perDay)
+	calmTotal := large.timeOfTotals(large.calm)
+	totalInRound := large.timeOfTotals(func() { large.awaitRound(large.passDay) })
 	var ratios, seconds []float64
 	for b.Loop() {
 		large.remove(perDay)
@@ -64,6 +68,8 @@ func BenchmarkDailyRound(b *testing.B) {
 	b.ReportMetric(seconds[len(seconds)/2], "s/round")
 	b.ReportMetric(firstRatio, "first-rate-ratio")
 	b.ReportMetric(firstTook.Seconds(), "s/first-round")
+	b.ReportMetric(calmTotal.Seconds()*1000, "ms/total")
+	b.ReportMetric(totalInRound.Seconds()*1000, "ms/total-in-round")
 }
 
 // expiringLog is a cluster on a test clock.
@@ -127,6 +133,8 @@ func (l *expiringLog) remove(events int) {
 
 func (l *expiringLog) passDay() { require.NoError(l.b, l.clock.Advance(l.b.Context(), 24*time.Hour)) }
 
+func (l *expiringLog) calm() { sleep.For(l.b.Context(), turnLength(l.b)) }
+
 // awaitRound makes a round due with trigger, and waits until all nodes have completed it.
 func (l *expiringLog) awaitRound(trigger func()) {
 	trigger()
@@ -179,11 +187,10 @@ func (l *expiringLog) rateDuringRound(trigger func()) (ratio float64, took time.
 			return err
 		})
 	}
-	calm := func() { sleep.For(ctx, turnLength(l.b)) }
-	calm() // a warm-up
-	before, _ := l.rate(calm)
+	l.calm() // a warm-up
+	before, _ := l.rate(l.calm)
 	during, took := l.rate(func() { l.awaitRound(trigger) })
-	after, _ := l.rate(calm)
+	after, _ := l.rate(l.calm)
 	stop()
 	require.NoError(l.b, publishers.Wait())
 	return 2 * during / (before + after), took
@@ -195,4 +202,25 @@ func (l *expiringLog) rate(during func()) (float64, time.Duration) {
 	during()
 	took := time.Since(begun)
 	return float64(l.stored.Load()-before) / took.Seconds(), took
+}
+
+// timeOfTotals repeats a total while a function runs, and returns the total's mean time.
+func (l *expiringLog) timeOfTotals(during func()) time.Duration {
+	sum := oncelog.Aggregation{
+		Query: oncelog.Query{Topics: []string{"order"}}, Functions: []oncelog.Function{{Kind: oncelog.Sum, Field: "cents"}},
+	}
+	ctx, stop := context.WithCancel(l.b.Context())
+	defer stop()
+	var reader errgroup.Group
+	begun, totals := time.Now(), 0
+	reader.Go(func() (err error) {
+		for ; err == nil && ctx.Err() == nil; totals++ {
+			_, err = l.log.Aggregate(l.b.Context(), sum, oncelog.Linearizable)
+		}
+		return err
+	})
+	during()
+	stop()
+	require.NoError(l.b, reader.Wait())
+	return time.Since(begun) / time.Duration(totals)
 }

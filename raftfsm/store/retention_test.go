@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -463,6 +466,49 @@ func TestMergingShrunkBlocksCanBeStopped(t *testing.T) {
 	require.Len(t, tablesOfBlocks(t, s, -1), 2*spans-2)
 	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
 	require.Len(t, tablesOfBlocks(t, s, -1), spans, "the next start merges the rest")
+}
+
+// A compaction of a range chooses its lowest level first, and misses an old version that then moves below it.
+func TestShrunkBlocksAreMergedWithOldVersionsThatMoveDown(t *testing.T) {
+	t.Parallel()
+	var beforeTable atomic.Pointer[func() error]
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpCreate || !strings.HasSuffix(op.Path, ".sst") {
+			return nil
+		}
+		if once := beforeTable.Swap(nil); once != nil {
+			return (*once)()
+		}
+		return nil
+	}))
+	sizes := defaultKeySizes(64 << 10)
+	sizes.baseBytes = 64 << 10
+	s, err := Open(testDir, Options{FS: fs, FilterBytes: 64 << 10, sizes: sizes})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	s.stopBackground()
+	setMeta(t, s, RaftPosition{Index: 1, Term: 1}, "any", nil) // a flushed store needs an applied state
+	set := func(key []byte, value string) { require.NoError(t, s.gen.db.Set(key, []byte(value), pebble.NoSync)) }
+	moveDown := func(id uint64) error { return s.gen.compact(t.Context(), layout.BlockKey(id), layout.BlockKey(id+1)) }
+
+	// With this much in the last level, there is another one between it and L0.
+	set(layout.BlockKey(2*tableIDs), randomText(rand.New(rand.NewPCG(1, 1)), 256<<10))
+	require.NoError(t, moveDown(2*tableIDs))
+	const shrunk, neighbor = 1, 100
+	set(layout.BlockKey(shrunk), "removed")
+	set(layout.BlockKey(neighbor), "kept")
+	require.NoError(t, s.gen.db.Flush())
+	set(layout.BlockKey(shrunk), "")
+	set(shrunkKey(), string(binary.BigEndian.AppendUint64(make([]byte, 8), shrunk+1)))
+	moveTwice := func() error { return errors.Join(moveDown(neighbor), moveDown(neighbor)) }
+	beforeTable.Store(&moveTwice) // while the new version is flushed
+
+	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
+	require.Nil(t, beforeTable.Load())
+	levels, err := s.gen.db.SSTables()
+	require.NoError(t, err)
+	keys := pebble.KeyRange{Start: layout.BlockKey(shrunk), End: layout.BlockKey(shrunk + 1)}
+	require.True(t, isMerged(levels, keys, lastSeqNum(levels)), "a table still has the old version")
 }
 
 func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {

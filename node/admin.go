@@ -164,7 +164,11 @@ func (s service) Backup(ctx context.Context, c oncelog.Consistency, timeout time
 		if erasure, err = s.awaitErasures(ctx, timeout); err != nil {
 			return nil, 0, err
 		}
-		if removed, err = s.eraser.SweepStore(ctx); err != nil {
+		removed, err = s.eraser.SweepStore(ctx)
+		if errors.Is(err, oncelog.ErrDiskFull) {
+			return nil, 0, fmt.Errorf(`%w; a backup with the consistency "stale" needs no purge`, err)
+		}
+		if err != nil {
 			return nil, 0, err
 		}
 	}

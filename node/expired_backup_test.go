@@ -6,15 +6,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // removeAPassword publishes a password among kept events, and has --max-events remove it.
@@ -75,10 +72,9 @@ func TestABackupHasNoPayloadsThatWereRemovedBeforeIt(t *testing.T) {
 // startWithStalledSweep starts a node whose next sweep waits until the returned backup is closed.
 func startWithStalledSweep(t *testing.T) (n *Node, running io.Closer) {
 	t.Helper()
-	c, free := testNode(t, "n1"), new(atomic.Uint64)
+	c, free := nodeWithMeasuredDisk(t)
 	c.DiskReserve, c.RequestTimeout = 1<<20, 5*time.Second
 	free.Store(2 << 20) // only on such a tight disk does a sweep wait
-	c.store = func(o *store.Options) { o.FS = measuredDisk{vfs.Default, free} }
 	n = startAfterFirstRound(t, c)
 	removeAPassword(t, n, "second")
 	running, err := n.newBackup()

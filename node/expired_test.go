@@ -3,14 +3,18 @@ package node
 import (
 	"crypto/rand"
 	"fmt"
+	"net/http"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 const oneDay = 24 * time.Hour
@@ -293,4 +297,81 @@ func TestThereAreNoRoundsUntilRetentionRemovesSomething(t *testing.T) {
 			require.EqualValues(t, 1, first)
 		}
 	})
+}
+
+// nodeWithMeasuredDisk returns a node's settings, and the free disk space that the node sees.
+func nodeWithMeasuredDisk(t *testing.T) (Config, *atomic.Uint64) {
+	t.Helper()
+	c, free := testNode(t, "n1"), new(atomic.Uint64)
+	free.Store(1 << 30)
+	c.store = func(o *store.Options) { o.FS = measuredDisk{vfs.Default, free} }
+	return c, free
+}
+
+// A sweep writes new tables before it frees the old ones, and a full disk would stop the node.
+func TestNoSweepBeginsOnANearlyFullDisk(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		c, free := nodeWithMeasuredDisk(t)
+		c.DiskReserve = 1 << 20
+		n, ctx := startReady(t, c), t.Context()
+		for _, name := range []string{"first", "second"} {
+			_, err := n.service().PublishBatch(ctx, sharedBlock(name))
+			require.NoError(t, err)
+		}
+		free.Store(1<<20 - 1)
+		require.NoError(t, n.service().SetRetention(ctx, oncelog.RetentionRule{Topic: "signup", MaxEvents: 1}))
+		time.Sleep(5 * time.Minute)
+		require.Positive(t, n.group.Store.RemovedEvents())
+		status, err := statusOfBackup(ctx, n, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusInsufficientStorage, status)
+		stale, err := n.newBackup()
+		require.NoError(t, err)
+		require.NoError(t, stale.Close())
+		require.Zero(t, stale.Swept())
+
+		free.Store(1 << 30)
+		awaitRound(t, n)
+		free.Store(1<<20 - 1)
+		status, err = statusOfBackup(ctx, n, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, status, "nothing is left to sweep")
+	})
+}
+
+// A round copies the entries that the log keeps for someone. That must neither fill the disk, nor take the room
+// without which the node would drop those entries.
+func TestARoundWaitsForRoomToCopyTheRaftLog(t *testing.T) {
+	t.Parallel()
+	for name, factor := range map[string]float64{"the copy may not fit": 1.5, "the copy would displace the entries": 4.5} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T) {
+				c, free := nodeWithMeasuredDisk(t)
+				c.DiskReserve, c.purgePatience = 1<<10, time.Second
+				n, ctx := startReady(t, c), t.Context()
+				held := n.group.Store.Applied().Index
+				n.group.Truncation.Hold(held, 1<<30)
+				for i := range 20 {
+					_, err := n.service().PublishBatch(ctx, sharedBlock(fmt.Sprint(i)))
+					require.NoError(t, err)
+				}
+				free.Store(uint64(factor * float64(n.group.Truncation.SizeFrom(0).Disk)))
+				time.Sleep(time.Minute)
+				require.NoError(t, n.service().SetRetention(ctx, oncelog.RetentionRule{Topic: "signup", MaxEvents: 1}))
+				time.Sleep(90 * time.Second)
+				require.Positive(t, n.group.Store.RemovedEvents())
+				first, err := n.group.Log.FirstIndex()
+				require.NoError(t, err)
+				require.EqualValues(t, 1, first)
+
+				free.Store(1 << 30)
+				awaitRound(t, n)
+				first, err = n.group.Log.FirstIndex()
+				require.NoError(t, err)
+				require.Equal(t, held, first)
+			})
+		})
+	}
 }

@@ -3,9 +3,12 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog"
 )
 
 // Purging and shrinking replace tables. That usually takes little disk space, because each step frees the old
@@ -67,4 +70,22 @@ func (s *Store) lackOfRoom(gen *generation) (uint64, error) {
 	// A step writes its blocks twice, first in a flush and then in a compaction.
 	needed := s.opts.DiskReserve + 2*s.opts.rewriteBytes + gen.db.Metrics().DiskSpaceUsage()/spareShare
 	return needed - min(needed, free), nil
+}
+
+// checkRoomToSweep returns an error if a step might fill the disk, which would stop the node. An erasure takes that risk
+// because someone has asked for it, and shrinking because it frees space.
+func (s *Store) checkRoomToSweep() error {
+	free, err := s.Free()
+	if errors.Is(err, vfs.ErrUnsupported) { // an in-memory file system
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	// A node that accepts events always sweeps, even if its disk is too small for the largest step.
+	if needed := min(2*s.opts.rewriteBytes, s.opts.DiskReserve); free < needed {
+		return fmt.Errorf("%w: purging what retention has removed needs %d free bytes, but there are %d",
+			oncelog.ErrDiskFull, needed, free)
+	}
+	return nil
 }

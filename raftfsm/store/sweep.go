@@ -23,7 +23,8 @@ import (
 const sweepWindow = 1 << 20
 
 // Sweep purges the store's files of all events that retention has removed so far, and returns their number.
-// Checkpoints that already exist keep their files. If ctx ends, the sweep continues in the background.
+// Checkpoints that already exist keep their files. If ctx ends, the sweep continues in the background. On a nearly full
+// disk, no sweep begins, and the error is an [oncelog.ErrDiskFull].
 func (s *Store) Sweep(ctx context.Context) (removed uint64, err error) {
 	removed = s.RemovedEvents()
 	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
@@ -52,11 +53,15 @@ func (s *Store) requestSweep(removed uint64) (isSwept bool, err error) {
 	if gen.swept.Load() >= removed {
 		return true, nil
 	}
-	// If a concurrent call overwrites the goal with a lower one, the next call raises it again.
-	if gen.sweepGoal.Load() < removed {
-		gen.sweepGoal.Store(removed)
-		gen.prune()
+	if gen.sweepGoal.Load() >= removed {
+		return false, nil
 	}
+	if err := s.checkRoomToSweep(); err != nil {
+		return false, err
+	}
+	// If a concurrent call overwrites the goal with a lower one, the next call raises it again.
+	gen.sweepGoal.Store(removed)
+	gen.prune()
 	return false, nil
 }
 

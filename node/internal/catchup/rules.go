@@ -64,3 +64,11 @@ func (l limits) objection(size raftlog.Size) string {
 	}
 	return ""
 }
+
+// isExceededByCopy reports whether the node would drop entries of this size, only because their copy takes disk space.
+func (l limits) isExceededByCopy(size raftlog.Size) bool {
+	before := l.forBackups() // these limits are the widest, and have the same rules for the disk
+	during := before
+	during.free -= size.Disk
+	return before.objection(size) == "" && during.objection(size) != ""
+}

@@ -51,9 +51,15 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 	return s.file != attempt.file || s.entries < attempt.entries*3/4
 }
 
-// HasRoomToCopy reports whether the log's entries from an index onward can be copied to a new file. A copy that fills
+// CanSpareCopy reports whether the log's entries from an index onward can be copied to a new file, and still be kept
+// for those who need them.
+func (k *Keeper) CanSpareCopy(from uint64) bool {
+	return k.hasRoomToCopy(from) && !k.currentLimits().isExceededByCopy(k.Group.Truncation.SizeFrom(from))
+}
+
+// hasRoomToCopy reports whether the log's entries from an index onward fit into a new file. A copy that fills
 // the disk would stop the node.
-func (k *Keeper) HasRoomToCopy(from uint64) bool {
+func (k *Keeper) hasRoomToCopy(from uint64) bool {
 	return k.Disk.Room() > 2*uint64(k.Group.Truncation.SizeFrom(from).Disk)
 }
 
@@ -64,7 +70,7 @@ func (k *Keeper) awaitWaste(ctx context.Context) bool {
 		if !sleep.For(ctx, membership.UntilNext(interval)) {
 			return false
 		}
-		if k.HasRoomToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
+		if k.hasRoomToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
 			checks++
 		} else {
 			checks = 0

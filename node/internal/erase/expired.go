@@ -90,7 +90,7 @@ func (e *Eraser) cutLog(ctx context.Context, next time.Duration) (isComplete boo
 		return false, nil
 	}
 	cut := min(index, needed-1)
-	if !e.Keeper.HasRoomToCopy(cut) {
+	if !e.Keeper.CanSpareCopy(cut) {
 		return false, errNoRoom
 	}
 	return cut == index, g.CutLog(ctx, cut)

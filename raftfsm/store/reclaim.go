@@ -69,8 +69,7 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		if err := s.purge(ctx, gen); err != nil {
 			return err
 		}
-		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
-		if since := h.RemovedBytes - cleaned; since > 0 && since*cleanShare >= h.KeptBytes {
+		if isWorthCleaning(h, cleaned) {
 			if err := s.clean(ctx, gen, h); err != nil {
 				return err
 			}
@@ -86,6 +85,13 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		case <-gen.trimmed:
 		}
 	}
+}
+
+// isWorthCleaning reports whether there is enough to gain for a pass over the whole indexes: see cleanShare. cleaned is
+// how many bytes had been removed at the last pass.
+func isWorthCleaning(h *view.Horizon, cleaned uint64) bool {
+	since := h.RemovedBytes - cleaned
+	return since > 0 && since*cleanShare >= h.KeptBytes
 }
 
 // clean frees the space that removed events still use in the indexes, and in the blocks that can't be deleted.

@@ -19,13 +19,27 @@ import (
 // Each topic has a mark: its last swept event. The topic index leads to the blocks between that mark and the horizon.
 // The marks are written last, so after a crash, the next sweep finds the same blocks again.
 
-// sweepWindow is how many ids a sweep looks up at a time, which bounds its memory.
-const sweepWindow = 1 << 20
+const (
+	// sweepWindow is how many ids a sweep looks up at a time, which bounds its memory.
+	sweepWindow = 1 << 20
+	// After each step, a sweep rests restFactor times as long as the step took. All nodes sweep at the same time, and
+	// their compactions would otherwise take much of the publishers' CPU time.
+	restFactor = 3
+	// maxRest limits a rest, because a step may have spent hours waiting for room.
+	maxRest = 5 * time.Second
+)
 
 // Sweep purges the store's files of all events that retention has removed so far, and returns their number.
 // Checkpoints that already exist keep their files. If ctx ends, the sweep continues in the background. On a nearly full
 // disk, no sweep begins, and the error is an [oncelog.ErrDiskFull].
 func (s *Store) Sweep(ctx context.Context) (removed uint64, err error) {
+	s.urgentSweeps.Add(1)
+	defer s.urgentSweeps.Add(-1)
+	return s.SweepSlowly(ctx)
+}
+
+// SweepSlowly is like [Store.Sweep], but the sweep rests between its steps, unless other work is waiting for it.
+func (s *Store) SweepSlowly(ctx context.Context) (removed uint64, err error) {
 	removed = s.RemovedEvents()
 	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
 		// The request is repeated, because a snapshot may have replaced the generation that had it.
@@ -74,14 +88,45 @@ func (s *Store) sweep(ctx context.Context, gen *generation) error {
 		return nil
 	}
 	w := sweep{s.newPurge(gen, s.currentHorizon())}
-	// A sweep can take long, and someone may be waiting for an erasure.
-	w.afterPart = func(ctx context.Context, _ uint64) error { return s.purge(ctx, gen) }
+	begun := time.Now()
+	w.afterPart = func(ctx context.Context, _ uint64) error {
+		if err := w.rest(ctx, min(restFactor*time.Since(begun), maxRest)); err != nil {
+			return err
+		}
+		// A sweep can take long, and someone may be waiting for an erasure.
+		err := s.purge(ctx, gen)
+		begun = time.Now()
+		return err
+	}
 	// The later steps matter even if no block has changed, because deleted and shrunk blocks linger in files.
 	return runSteps(ctx, w.blankRemoved, w.rewriteVirtualTables, w.awaitOldFiles, w.cleanIndex, w.saveMarks)
 }
 
 // sweep is a sweep in progress.
 type sweep struct{ *purge }
+
+// rest waits for a duration, or until the sweep delays other work.
+func (w sweep) rest(ctx context.Context, d time.Duration) error {
+	cleaned, err := readNumber(w.gen.db, cleanedKey())
+	if err != nil {
+		return err
+	}
+	for end := time.Now().Add(d); time.Now().Before(end) && !w.store.isSweepInTheWay(cleaned); {
+		select {
+		case <-time.After(min(purgePoll, time.Until(end))):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// isSweepInTheWay reports whether a call of [Store.Sweep], an erasure or [Store.clean] is waiting for the running sweep.
+func (s *Store) isSweepInTheWay(cleaned uint64) bool {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.urgentSweeps.Load() > 0 || !s.queue.isEmpty() || isWorthCleaning(s.horizon, cleaned)
+}
 
 // blankRemoved overwrites the records between the marks and the horizon.
 func (w sweep) blankRemoved(ctx context.Context) error {

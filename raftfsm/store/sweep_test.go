@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -197,6 +200,46 @@ func TestAnErasureDoesNotWaitForTheEndOfASweep(t *testing.T) {
 	require.NoError(t, s.sweep(t.Context(), s.gen))
 	require.Equal(t, index, s.Purged())
 	requireVerified(t, s)
+}
+
+func TestASlowSweepRestsUnlessOtherWorkIsWaiting(t *testing.T) {
+	t.Parallel()
+	const step = time.Second
+	for name, c := range map[string]struct {
+		interrupt func(*testing.T, *Store)
+		took      time.Duration
+	}{
+		"nothing waits":   {func(*testing.T, *Store) {}, step + restFactor*step},
+		"a small trim":    {func(t *testing.T, s *Store) { trim(t, s, "b", Keep{From: 21}) }, step + restFactor*step},
+		"a large trim":    {func(t *testing.T, s *Store) { trim(t, s, "a", Keep{From: 201}) }, 2 * step},
+		"an erasure":      {func(t *testing.T, s *Store) { erase(t, s, false, 399) }, 2 * step},
+		"an urgent sweep": {requireSweep, 2 * step},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var isSlow atomic.Bool
+				s := openStore(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && isSlow.Swap(false) {
+						time.Sleep(step)
+					}
+					return nil
+				})))
+				fillRandom(t, s, 40, "a", "a", "a", "b")
+				trim(t, s, "b", Keep{From: 11})
+				time.Sleep(time.Minute)
+				isSlow.Store(true)
+				begun := time.Now()
+				ctx, cancel := context.WithTimeout(t.Context(), 2*step)
+				defer cancel()
+				removed, err := s.SweepSlowly(ctx)
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+
+				c.interrupt(t, s)
+				require.Eventually(t, func() bool { return s.gen.swept.Load() >= removed }, time.Minute, time.Millisecond)
+				require.WithinDuration(t, begun.Add(c.took), time.Now(), step*3/4)
+			})
+		})
+	}
 }
 
 // After a power loss before any write of a sweep, the store has all kept events, and the next sweep completes the work.

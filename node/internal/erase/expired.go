@@ -55,7 +55,7 @@ func (e *Eraser) runRoundIfDue(ctx context.Context) error {
 		return err
 	}
 	begun := time.Now()
-	removed, err := g.Store.Sweep(ctx)
+	removed, err := g.Store.SweepSlowly(ctx)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 }
 
 // CanSpareCopy reports whether the log's entries from an index onward can be copied to a new file, and still be kept
-// for those who need them.
+// for the members and backups that need them.
 func (k *Keeper) CanSpareCopy(from uint64) bool {
 	return k.hasRoomToCopy(from) && !k.currentLimits().isExceededByCopy(k.Group.Truncation.SizeFrom(from))
 }

@@ -44,13 +44,35 @@ func TestRoundsNextToCrashesAndErasures(t *testing.T) {
 		p.faults = []simulatedFault{crashFault}
 		s := newSimulation(t, p)
 		s.found()
-		s.run(t, s.storm)
+		s.run(t, func(ctx context.Context) {
+			s.storm(ctx)
+			s.crashDuringRound(ctx)
+		})
 		s.requireWhole(t)
 		// The seed decides how many days have passed so far. Only the next day's rounds are certain.
 		earlier := s.watcher.states()[roundEnded]
 		s.requireExpiredGone()
 		s.awaitRounds(earlier + p.nodes)
 	})
+}
+
+// crashDuringRound crashes a node in the middle of its round, which a storm only does by chance.
+func (s *simulation) crashDuringRound(ctx context.Context) {
+	s.t.Helper()
+	absent := s.anyNode()
+	victim := s.partner(absent)
+	s.strike(crashFault, absent) // the others' rounds wait for this node, so they can't end too early
+	s.watcher.forgetRounds()
+	// There is no round until retention has removed an event, so one day may not be enough.
+	for days := 0; !s.watcher.isInRound(victim.Name()); days++ {
+		require.Less(s.t, days, 20, "no round begins at %s", victim)
+		require.NoError(s.t, s.calendar.clock.Advance(ctx, 24*time.Hour))
+		time.Sleep(5 * time.Second)
+	}
+	s.strike(crashFault, victim)
+	s.heal()
+	require.NoError(s.t, restartAll(ctx, s.cluster))
+	s.requireService()
 }
 
 func (s *simulation) awaitRounds(count int) {

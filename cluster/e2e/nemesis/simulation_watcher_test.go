@@ -41,6 +41,8 @@ type watcher struct {
 	mu      sync.Mutex
 	leader  string
 	reached map[string]int
+	// inRound has the nodes whose last daily round has begun, but hasn't ended.
+	inRound map[string]bool
 }
 
 // moment is a good time to hit a node. state is the rare state that a fault would reach.
@@ -49,7 +51,7 @@ type moment struct{ node, state string }
 func newWatcher() *watcher {
 	w := &watcher{
 		moments: make(chan moment), elections: make(chan struct{}),
-		reached: map[string]int{copyResumed: 0, afterElection: 0, duringCopy: 0},
+		reached: map[string]int{copyResumed: 0, afterElection: 0, duringCopy: 0}, inRound: make(map[string]bool),
 	}
 	for _, state := range rareMessages {
 		w.reached[state] = 0
@@ -68,6 +70,10 @@ func (w *watcher) see(node string, r slog.Record) {
 		w.leader = node
 		offer(w.moments, moment{node, afterElection})
 		offer(w.elections, struct{}{})
+	case "purging the events that retention has removed":
+		w.inRound[node] = true
+	case rig.RoundEnded:
+		delete(w.inRound, node)
 	case "receiving a copy of the store":
 		offer(w.moments, moment{node, duringCopy})
 		for attribute := range r.Attrs {
@@ -96,6 +102,19 @@ func (w *watcher) states() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.reached)
+}
+
+// forgetRounds forgets the rounds that have begun so far, which a crash may have ended.
+func (w *watcher) forgetRounds() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	clear(w.inRound)
+}
+
+func (w *watcher) isInRound(node string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.inRound[node]
 }
 
 func (w *watcher) lastLeader() string {

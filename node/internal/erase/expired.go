@@ -54,6 +54,7 @@ func (e *Eraser) runRoundIfDue(ctx context.Context) error {
 	if err := g.CatchUp(ctx); err != nil {
 		return err
 	}
+	e.Logger.Debug("purging the events that retention has removed")
 	begun := time.Now()
 	removed, err := g.Store.SweepSlowly(ctx)
 	if err != nil {

@@ -83,6 +83,8 @@ func (s *Store) requestSweep(removed uint64) (isSwept bool, err error) {
 func (c *Checkpoint) Swept() uint64 { return c.swept }
 
 // sweep does what [Store.Sweep] has asked for, if anything. Like purge, it runs on the goroutine of deleteRemoved.
+//
+//nolint:forbidigo // the clock only decides how long this node rests
 func (s *Store) sweep(ctx context.Context, gen *generation) error {
 	if gen.swept.Load() >= gen.sweepGoal.Load() {
 		return nil
@@ -111,9 +113,11 @@ func (w sweep) rest(ctx context.Context, d time.Duration) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(d); time.Now().Before(end) && !w.store.isSweepInTheWay(cleaned); {
+	for end := time.After(d); !w.store.isSweepInTheWay(cleaned); {
 		select {
-		case <-time.After(min(purgePoll, time.Until(end))):
+		case <-time.After(purgePoll):
+		case <-end:
+			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

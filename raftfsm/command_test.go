@@ -153,6 +153,11 @@ func FuzzDecode(f *testing.F) {
 	take := NewTakeLanes(consumer.Take{Name: "c", Member: "m", Through: 9, Lanes: []consumer.SeenLane{{Lane: 1, Done: 3}}})
 	ack := NewAckClaim(consumer.Ack{Name: "c", Claim: 1, Steps: []consumer.Step{{Lane: 1, Seen: 3, Done: 4, Failed: 5, Reason: "no"}}})
 	f.Add(command(operationsOf(nodeA, 1, 1, 1, take, ack, NewPutConsumer(consumer.Put{Name: "c"})), 5))
+	f.Add(EncodeOperations(Batch{Number: 1, OldestOpen: 1, Operations: []Operation{
+		NewPutConsumer(consumer.Put{Name: "c", Settings: oncelog.ConsumerSettings{Delay: time.Hour}}),
+		NewAckClaim(consumer.Ack{Name: "c", Claim: 1, Steps: []consumer.Step{{Failed: 1, HasPause: true, Pause: 90_000, Aside: true}}}),
+		NewPauseConsumer(consumer.Pause{Name: "c"}), NewRetryLetters(consumer.Retry{Name: "c", IDs: []uint64{1}}),
+	}}))
 	redelivery := NewTakeLanes(consumer.Take{Name: "c", Member: "m", Through: 9, Redeliveries: []consumer.Redelivery{{ID: 9, Attempts: 5}}, Gone: []uint64{8}})
 	f.Add(command(operationsOf(nodeA, 1, 1, 1, redelivery, NewPutConsumer(consumer.Put{Name: "c", Tracks: true})), 5))
 	f.Add(Join(operations, command(batchOf(nodeA, 1, 1, 1, event("t", "e", "{}")), 5), operations))
@@ -176,7 +181,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
 		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds, KindBalances,
-			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules, KindChanges:
+			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules, KindChanges, KindJobs:
 			if len(c.Batches) > 1 || c.Kind != KindOf(command(c.Batches[0], 0)) {
 				return // command encodes one batch
 			}

@@ -76,9 +76,10 @@ const (
 	SetNewRules OperationCode = 23
 	// ChangeMeter changes or protects the meter Subject, see [NewChangeMeter].
 	ChangeMeter OperationCode = 24
-	// PauseConsumer and RetryLetters change a durable consumer, see [NewPauseConsumer] and [NewRetryLetters].
+	// PauseConsumer pauses or resumes a durable consumer, see [NewPauseConsumer].
 	PauseConsumer OperationCode = 25
-	RetryLetters  OperationCode = 26
+	// RetryLetters gives dead letters back to the workers, see [NewRetryLetters].
+	RetryLetters OperationCode = 26
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.

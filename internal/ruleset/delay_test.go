@@ -12,8 +12,11 @@ import (
 func TestWhichRulesUndercutADelay(t *testing.T) {
 	t.Parallel()
 	rules := []oncelog.RetentionRule{
-		{MaxAge: time.Hour}, {Topic: "mail.*", MaxAge: 48 * time.Hour}, {Topic: "mail.test", MaxAge: 24 * time.Hour},
-		{Topic: "order", Forever: true}, {Topic: "log*", MaxEvents: 5},
+		{MaxAge: time.Hour},
+		{Topic: "mail.*", MaxAge: 48 * time.Hour},
+		{Topic: "mail.test", MaxAge: 24 * time.Hour},
+		{Topic: "order", Forever: true},
+		{Topic: "log*", MaxEvents: 5},
 	}
 	const none = "none"
 	for topic, want := range map[string]string{

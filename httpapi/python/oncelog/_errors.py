@@ -122,11 +122,12 @@ class RetryAfter(Exception):
     """Raise this in a handler of consume to set the pause before its event's next attempt.
 
     The event uses an attempt. The pause is rounded up to whole seconds, and is at most a day.
+    seconds can also be the text of a number, as in a Retry-After header.
     """
 
-    def __init__(self, reason: str, seconds: float) -> None:
+    def __init__(self, reason: str, seconds: float | str) -> None:
         super().__init__(reason)
-        self.seconds = math.ceil(min(max(seconds, 0), _MAX_PAUSE))
+        self.seconds = math.ceil(min(max(float(seconds), 0), _MAX_PAUSE))
 
     def __reduce__(self) -> tuple[Any, ...]:
         # The default leaves out seconds, so a job in a process pool couldn't raise this.

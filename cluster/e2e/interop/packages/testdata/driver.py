@@ -80,7 +80,7 @@ class Worker:
         await self.events.put(event)
         failure = await self.failures.get()
         if isinstance(failure, dict) and "seconds" in failure:
-            raise oncelog.RetryAfter(failure["reason"], seconds=float(failure["seconds"]))
+            raise oncelog.RetryAfter(failure["reason"], seconds=failure["seconds"])
         if isinstance(failure, dict):
             raise oncelog.GiveUp(failure["reason"])
         if failure:

@@ -276,6 +276,9 @@ func printFailures(c *console.Console, s *oncelog.Consumer) {
 		which = fmt.Sprintf("%s events keep failing. These are the first %d",
 			console.Number(s.Failing), len(s.Failures))
 	}
+	if !slices.ContainsFunc(s.Failures, func(f oncelog.FailingEvent) bool { return f.Attempts > 0 }) {
+		which = "These former dead letters are waiting for a worker"
+	}
 	c.Print("\n%s:\n", which)
 	t := c.NewTable("id", "attempts", "next attempt", "holds up", "reason")
 	for _, f := range s.Failures {

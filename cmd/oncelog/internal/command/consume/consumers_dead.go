@@ -99,7 +99,7 @@ func parseEventIDs(args []string) (ids []uint64, err error) {
 	ids = make([]uint64, len(args))
 	for i, text := range args {
 		if ids[i], err = strconv.ParseUint(text, 10, 64); err != nil {
-			return nil, cli.Usagef("%q is not the id of an event", text)
+			return nil, cli.Usagef("%q is not the id of an event; give its position in the log, not its event_id", text)
 		}
 	}
 	return ids, nil

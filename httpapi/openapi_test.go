@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	_ "embed"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -124,7 +125,8 @@ func pathInDocument(path string) string {
 	same := func(name, segment string) bool {
 		return name == segment || segment != "" && strings.HasPrefix(name, "{")
 	}
-	for described := range openAPI().get("paths").value {
+	// A fixed segment sorts before a parameter, and takes precedence over it.
+	for _, described := range slices.Sorted(maps.Keys(openAPI().get("paths").value)) {
 		if slices.EqualFunc(strings.Split(described, "/"), segments, same) {
 			return described
 		}

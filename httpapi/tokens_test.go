@@ -163,6 +163,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/meters/{name}/statement":  "read", "/meters/{name}/history": "read",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
+		"/consumers/{name}/pause": "consume", "/consumers/{name}/resume": "consume", "/consumers/{name}/dead/retry": "consume",
 	}
 	s := newTokenServer(t, new(fakeLog).fill(1, "{}"))
 	tokens := make(map[string]string)

@@ -248,6 +248,16 @@ func TestRemovingAnEventBeforeItIsDue(t *testing.T) {
 		_, err := q.n.consumers.Claim(t.Context(), "jobs", wire.ClaimRequest{Member: "worker"})
 		require.ErrorIs(t, err, oncelog.ErrTrimmed)
 	})
+	t.Run("a paused consumer passes over events too", func(t *testing.T) {
+		t.Parallel()
+		q := newQueue(t, start(t, testNode(t, "alone")), oncelog.ConsumerSettings{Where: []string{"event_id=3"}})
+		q.setPaused(true)
+		q.publish(1, 3)
+		require.Empty(t, q.work())
+		removeEvents(t, q.n, oneEvent)
+		q.setPaused(false)
+		require.Equal(t, []uint64{3}, q.work())
+	})
 	t.Run("unless it has passed over that event", func(t *testing.T) {
 		t.Parallel()
 		q := newQueue(t, start(t, testNode(t, "alone")), oncelog.ConsumerSettings{Where: []string{"event_id=3"}, Delay: time.Hour})
@@ -312,7 +322,10 @@ func TestARetriedLetterReachesOnlyItsOwnWorkers(t *testing.T) {
 	require.Equal(t, 2, q.state().Dead)
 
 	require.EqualValues(t, 2, q.retry())
-	require.Equal(t, []uint64{1, 2}, q.work())
+	require.EqualValues(t, 3, q.state().Done, "a sink's checkpoint must not go back")
+	_, err := n.consumers.SeekConsumer(t.Context(), "jobs", 1)
+	require.NoError(t, err)
+	require.ElementsMatch(t, []uint64{1, 2, 3}, q.work(), "a seek neither drops a retried letter nor repeats it")
 	c := q.state()
 	require.Zero(t, c.Dead+c.Failing)
 	require.EqualValues(t, 3, c.Done)
@@ -383,6 +396,7 @@ func TestARestoreKeepsDueTimesPausesAndRetriedLetters(t *testing.T) {
 
 		q.n = restoredFrom(t, q.n, q.n.local())
 		require.Empty(t, q.work())
+		require.EqualValues(t, 1, q.state().Done)
 		q.setPaused(false)
 		require.Equal(t, []uint64{1}, q.work())
 		q.requireOnTime(stored, 25*time.Second)

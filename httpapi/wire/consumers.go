@@ -68,6 +68,7 @@ type consumerDocument struct {
 	Stuck            uint64                  `json:"stuck,omitzero"`
 	Waiting          uint64                  `json:"waiting,omitzero"`
 	Asked            *time.Time              `json:"asked_at,omitzero"`
+	LagIsPartial     bool                    `json:"lag_is_partial,omitzero"`
 	NextDue          time.Time               `json:"next_due_at,omitzero"`
 	PausedAt         time.Time               `json:"paused_at,omitzero"`
 	LastDone         time.Time               `json:"last_done_at,omitzero"`
@@ -214,7 +215,7 @@ func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings),
 		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
 		Failing: c.Failing, Stuck: c.Stuck, Waiting: c.Waiting, Selection: c.Selection, Origin: c.Origin,
-		NextDue: c.NextDue.UTC(), PausedAt: c.PausedAt.UTC(), LastDone: c.LastDone.UTC(),
+		NextDue: c.NextDue.UTC(), PausedAt: c.PausedAt.UTC(), LastDone: c.LastDone.UTC(), LagIsPartial: c.LagIsPartial,
 	}
 	if c.Topics == nil {
 		doc.Topics = oncelog.TopicPatterns{"*"}
@@ -243,7 +244,7 @@ func (doc *consumerDocument) consumer() oncelog.Consumer {
 		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Blocked: doc.Blocked,
 		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting,
 		Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
-		NextDue: doc.NextDue, PausedAt: doc.PausedAt, LastDone: doc.LastDone,
+		NextDue: doc.NextDue, PausedAt: doc.PausedAt, LastDone: doc.LastDone, LagIsPartial: doc.LagIsPartial,
 	}
 	if doc.Asked != nil {
 		c.Asked = *doc.Asked

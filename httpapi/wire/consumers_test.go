@@ -20,6 +20,7 @@ func TestConsumerText(t *testing.T) {
 		Claims:           []oncelog.ConsumerClaim{{Claim: 912, Member: "host-1.7c1f", Lanes: []int{0, 3}, Through: 54200, Left: 21400 * time.Millisecond}},
 		Failing:          1, Asked: time.Date(2025, 12, 19, 7, 45, 0, 0, time.UTC), Selection: "5c", Origin: "6b0e",
 		LastDone: time.Date(2025, 12, 19, 7, 44, 58, 0, time.UTC),
+		NextDue:  time.Date(2025, 12, 20, 7, 0, 0, 0, time.UTC), PausedAt: time.Date(2025, 12, 19, 7, 45, 0, 0, time.UTC), LagIsPartial: true,
 		Failures: []oncelog.FailingEvent{{
 			ID: 7, Topic: "order", EventID: "A1", Attempts: 9, Reason: "away", FailedAt: time.Date(2025, 12, 19, 7, 45, 0, 0, time.UTC), Left: 32 * time.Second,
 		}},
@@ -30,14 +31,14 @@ func TestConsumerText(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, head+`,"claims":[{"claim":912,"member":"host-1.7c1f","lanes":[0,3],"through":54200,"seconds_left":21.4}],
 		"failing":1,"failures":[{"id":7,"topic":"order","event_id":"A1","attempts":9,"reason":"away","failed_at":"2025-12-19T07:45:00Z","seconds_left":32}],
-		"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","selection":"5c","origin":"6b0e"}`, string(text))
+		"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","next_due_at":"2025-12-20T07:00:00Z","paused_at":"2025-12-19T07:45:00Z","lag_is_partial":true,"selection":"5c","origin":"6b0e"}`, string(text))
 	got, err := wire.DecodeConsumer(text)
 	require.NoError(t, err)
 	require.Equal(t, c, got)
 
 	text, err = wire.AppendConsumers(nil, []oncelog.Consumer{c})
 	require.NoError(t, err)
-	require.JSONEq(t, "["+head+`,"failing":1,"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","selection":"5c","origin":"6b0e"}]`, string(text))
+	require.JSONEq(t, "["+head+`,"failing":1,"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","next_due_at":"2025-12-20T07:00:00Z","paused_at":"2025-12-19T07:45:00Z","lag_is_partial":true,"selection":"5c","origin":"6b0e"}]`, string(text))
 	list, err := wire.DecodeConsumers(text)
 	require.NoError(t, err)
 	c.Claims, c.Failures = nil, nil

@@ -334,7 +334,7 @@ func (c *Change) Delete(d *Delete) (uint64, error) {
 }
 
 // Seek moves all lanes and ends all claims. Events that were set aside are delivered again with the
-// others if the consumer moves to a position before them. Otherwise, they are skipped.
+// others if the consumer moves to a position before them. Otherwise, they are skipped, unless they were dead letters.
 func (c *Change) Seek(s *Seek) (uint64, error) {
 	own := c.edit(s.Name)
 	if own == nil {
@@ -345,7 +345,7 @@ func (c *Change) Seek(s *Seek) (uint64, error) {
 	}
 	own.Claims = nil
 	own.Whole = s.Whole
-	c.forget(own, func(*Failing) bool { return true })
+	c.forget(own, func(f *Failing) bool { return !f.WasDead || f.ID > s.After })
 	return 0, nil
 }
 

@@ -98,7 +98,8 @@ type Seek struct {
 	After, Whole uint64
 }
 
-// trueAndMore extends a boolean that earlier versions have. In a [Put], a delay follows. In a [Step], it means Aside.
+// trueAndMore extends a boolean that earlier versions have. In a [Put], a delay follows. In a [Step], it means Aside,
+// and in a [Trouble], WasDead.
 const trueAndMore = 2
 
 // Encode returns what [DecodePut] decodes.
@@ -363,6 +364,9 @@ func DecodeLetter(consumer string, id uint64, data []byte) (Letter, error) {
 // Encode returns the store's format of a failing event.
 func (t *Trouble) Encode() []byte {
 	dst := appendBool([]byte{t.Lane}, t.Aside)
+	if t.WasDead {
+		dst[len(dst)-1] = trueAndMore
+	}
 	dst = appendBool(binary.AppendUvarint(binary.AppendUvarint(dst, t.Attempts), t.Wait), t.Suspect)
 	return binary.AppendUvarint(appendText(dst, t.Reason), uint64(t.At))
 }
@@ -370,7 +374,10 @@ func (t *Trouble) Encode() []byte {
 // DecodeTrouble decodes what [Trouble.Encode] returns.
 func DecodeTrouble(consumer string, id uint64, data []byte) (Trouble, error) {
 	r := reader{data: data}
-	f := Failing{ID: id, Lane: r.byte(), Aside: r.bool(), Attempts: r.number(), Wait: r.number(), Suspect: r.bool()}
+	lane, flag := r.byte(), r.atMost(trueAndMore)
+	f := Failing{
+		ID: id, Lane: lane, Aside: flag > 0, WasDead: flag == trueAndMore, Attempts: r.number(), Wait: r.number(), Suspect: r.bool(),
+	}
 	t := Trouble{Consumer: consumer, Failing: f, Reason: r.text(maxReasonBytes), At: int64(r.number())}
 	return t, r.end()
 }

@@ -44,6 +44,9 @@ type Failing struct {
 	// Suspect means that the event was part of a claim of several events whose lease ended, so it's
 	// delivered alone.
 	Suspect bool
+	// WasDead means that the event is a dead letter that someone has retried. Like a dead letter, it's independent of
+	// the consumer's position. It implies Aside.
+	WasDead bool
 }
 
 // Redelivery is an event that a worker claims separately from its lane: a dead letter, or an event
@@ -342,7 +345,7 @@ func (c *Change) Retry(r *Retry) (retried uint64, _ error) {
 			continue
 		}
 		own.Tracks = true
-		c.track(own, Failing{ID: id, Aside: true}, retriedReason)
+		c.track(own, Failing{ID: id, Aside: true, WasDead: true}, retriedReason)
 		c.Letters = append(c.Letters, Letter{Consumer: own.Name, ID: id, Removed: true})
 		retried++
 	}

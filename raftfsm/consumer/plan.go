@@ -44,7 +44,7 @@ func NewPlan(c *Consumer, member string, tick uint64, share int, kept func(lane 
 		holder := c.Claim(lane.Claim)
 		own := holder == nil || holder.Member == member
 		p.lanes[i] = planned{
-			Lane: lane, free: !c.IsStopped() && tick >= lane.Wait && (own || tick >= holder.Until),
+			Lane: lane, free: !c.IsBlocked() && tick >= lane.Wait && (own || tick >= holder.Until),
 			suspect: lane.Done < lane.Suspect || !own,
 		}
 		if p.lanes[i].free && kept(i) {

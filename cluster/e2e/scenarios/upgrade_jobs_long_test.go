@@ -90,7 +90,7 @@ func TestDelaysPausesAndRetriesWaitForTheLastNode(t *testing.T) {
 	}()
 	require.NoError(t, c.Await(ctx, "both jobs", func(ctx context.Context) error {
 		state, err := patient.ConsumerState(ctx, "mailer")
-		if err == nil && (state.Done != 101 || state.Dead > 0 || state.Delay != time.Second) {
+		if err == nil && (state.Done != 101 || state.Dead+state.Failing > 0 || state.Delay != time.Second) {
 			return fmt.Errorf("the consumer is %+v", state)
 		}
 		return err

@@ -125,7 +125,7 @@ type observation struct {
 	// of the lanes. Both are zero if the offer didn't consider the lanes.
 	last uint64
 	free bool
-	// untilDue is how long to wait for the consumer's next event if that isn't due yet, or else 0.
+	// untilDue is how long to wait for the consumer's next event if it can't be delivered yet, or else 0.
 	untilDue time.Duration
 }
 
@@ -380,8 +380,9 @@ func (k *Keeper) offerLanes(
 		if e.ID > through { // Another worker has read this far.
 			return false
 		}
-		if !schedule.isDue(&e.Record) {
-			// For now, the log ends here. If the later events counted as unread, the worker would never wait.
+		if e.ID > c.Lanes[e.Lane].Done && (c.IsPaused() || !schedule.isDue(&e.Record)) {
+			// For now, the log ends here. If the later events counted as unread, the worker would never wait. The lanes
+			// still move up to here, so retention can remove the events that they pass over.
 			through, last = e.ID-1, e.ID-1
 			o.seen.untilDue = schedule.untilDue(&e.Record)
 			return false

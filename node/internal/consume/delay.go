@@ -40,8 +40,11 @@ func (s schedule) isDue(r *oncelog.Record) bool {
 	return s.delay == 0 || r.ID <= s.aged || !s.dueAt(r).After(s.now)
 }
 
-// untilDue returns how long a worker should wait for an event that isn't due. The result is positive.
+// untilDue returns how long a worker should wait for an event that it can't have yet. The result is positive.
 func (s schedule) untilDue(r *oncelog.Record) time.Duration {
+	if s.isDue(r) {
+		return oncelog.MaxClaimWait // The consumer is paused, and a change wakes its workers.
+	}
 	// Rounding up joins the events of a steady stream into fewer claims.
 	return min(s.dueAt(r).Sub(s.now), lookAgainAfter).Truncate(timerMargin) + timerMargin
 }

@@ -33,6 +33,8 @@ type measured struct {
 	oldest  time.Time
 	// nextDue is the due time of the event after reached, if that has ended the count.
 	nextDue time.Time
+	// isPartial means that the count ran out of time.
+	isPartial bool
 	// aside is when the first of the consumer's set-aside events was due.
 	aside time.Time
 	// waiting maps the position of a failing event to the number of events behind it in its lane.
@@ -173,10 +175,11 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 		Lag: min(m.lag+uint64(c.Aside()), oncelog.MaxLag), Oldest: m.oldest,
 		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name),
 		Selection: selectionText(&c.Settings), Origin: k.origin(),
-		NextDue: m.nextDue, PausedAt: timeOf(c.PausedAt), LastDone: timeOf(c.LastDone),
+		NextDue: m.nextDue, PausedAt: timeOf(c.PausedAt), LastDone: timeOf(c.LastDone), LagIsPartial: m.isPartial,
 	}
-	if f := c.FirstAside(); f != nil {
-		shown.Done = min(shown.Done, f.ID-1)
+	// If a retried letter moved Done back, a sink would repeat all later events after a failover.
+	if i := slices.IndexFunc(c.Failing, func(f consumer.Failing) bool { return f.Aside && !f.WasDead }); i >= 0 {
+		shown.Done = min(shown.Done, c.Failing[i].ID-1)
 	}
 	if !m.aside.IsZero() && (m.oldest.IsZero() || m.aside.Before(m.oldest)) {
 		shown.Oldest = m.aside
@@ -302,6 +305,7 @@ func (k *Keeper) count(ctx context.Context, m measured, last uint64, until time.
 		m.lag++
 		return m.lag < oncelog.MaxLag
 	})
+	m.isPartial = reached < last && notDue == nil && m.lag < oncelog.MaxLag
 	m.nextDue = time.Time{}
 	if notDue != nil {
 		m.nextDue = schedule.dueAt(notDue)

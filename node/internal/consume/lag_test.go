@@ -47,6 +47,7 @@ func TestALongBacklogIsCountedBitByBit(t *testing.T) {
 	}
 	c, err := k.SeekConsumer(hurry, "c", 10)
 	require.NoError(t, err)
+	require.True(t, c.LagIsPartial)
 	require.Positive(t, c.Lag)
 	require.Less(t, c.Lag, uint64(others-10))
 	for c.Lag < others-10 {

@@ -169,7 +169,7 @@ func TestASinkKeepsItsCheckpointBeforeDelayedEventsAndAppliesARetriedLetterOnce(
 	good(t, "", "consumers", "dead", "retry", "seen", "2", target)
 	server.Await("1 2 3 4", seen)
 	require.Equal(t, cli.ExitGood, second.end())
-	require.Equal(t, "t", server.Query(`SELECT position <= 4 FROM oncelog_checkpoints`))
+	require.Equal(t, "4", server.Query(checkpoint))
 
 	consume("0")
 	server.Await("8", checkpoint)

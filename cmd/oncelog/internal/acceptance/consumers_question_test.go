@@ -53,6 +53,7 @@ func TestSeekAndRemoveAskBeforeTheyDropJobs(t *testing.T) {
 	good(t, "", words("seek mailer last --yes")...)
 	good(t, "", words("seek mailer last")...) // Nothing is waiting.
 	asks("remove mailer", "This drops the 1 dead letter of mailer.")
+	require.Contains(t, good(t, "", words("seek mailer 0")...), "That includes 1 former dead letter.")
 	good(t, "", words("remove mailer --yes")...)
 
 	create()

@@ -159,7 +159,7 @@ func TestWebhooksOfConsume(t *testing.T) {
 	})
 	mux.Handle("/moved", http.RedirectHandler("/good", http.StatusTemporaryRedirect))
 	mux.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Retry-After", "120")
+		w.Header().Set("Retry-After", "60")
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
 	mux.HandleFunc("/silent", func(_ http.ResponseWriter, r *http.Request) {
@@ -189,10 +189,9 @@ func TestWebhooksOfConsume(t *testing.T) {
 		require.Equal(t, want, [2]string{got.Get("Content-Type"), string(body)})
 	}
 	require.EqualError(t, send("/moved", patient), "the receiver answered 307 Temporary Redirect")
-	two := 2 * time.Minute
 	var attempt *oncelog.AttemptError
 	require.ErrorAs(t, send("/busy", patient), &attempt)
-	require.Equal(t, oncelog.AttemptError{Err: attempt.Err, Retry: &two}, *attempt)
+	require.Equal(t, oncelog.AttemptError{Err: attempt.Err, Retry: new(time.Minute)}, *attempt)
 	hasty := consumeOptions{ClientOptions: cli.ClientOptions{Timeout: 50 * time.Millisecond}}
 	// On a busy machine, the time can run out before there is a connection.
 	require.EventuallyWithT(t, func(t *assert.CollectT) {

@@ -125,12 +125,14 @@ func lagEvents(lag uint64) string {
 	return lagText(lag) + " events"
 }
 
-// hasWork reports whether a consumer has events to do, now or later.
-func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || !s.NextDue.IsZero() }
+// hasWork reports whether a consumer may have events to do, now or later.
+func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || s.LagIsPartial || !s.NextDue.IsZero() }
 
 // workText names these events. Nodes don't count events that aren't due.
 func workText(s *oncelog.Consumer) string {
 	switch {
+	case s.LagIsPartial:
+		return "uncounted events"
 	case s.NextDue.IsZero():
 		return lagEvents(s.Lag)
 	case s.Lag == 0:

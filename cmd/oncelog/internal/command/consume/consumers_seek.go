@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/english"
 )
 
 func newConsumersSeek(c *console.Console) *cobra.Command {
@@ -54,6 +55,7 @@ first. Without a terminal, it then needs --yes.`,
 				return err
 			}
 		}
+		dead := s.Dead
 		s, err = log.SeekConsumer(ctx, name, after)
 		if err != nil {
 			return err
@@ -62,6 +64,9 @@ first. Without a terminal, it then needs --yes.`,
 			return showConsumer(c, q.Output, &s)
 		}
 		c.Print("%s continues after event %d, and has %s to do", name, s.Done, lagText(s.Lag))
+		if s.Dead < dead {
+			c.Print("That includes %s. Skipping these events would drop them.", english.Count(dead-s.Dead, "former dead letter"))
+		}
 		return nil
 	})
 	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")

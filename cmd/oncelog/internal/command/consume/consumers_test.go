@@ -95,3 +95,11 @@ func TestAConsumerThatRetentionHasOvertakenShowsHowToContinue(t *testing.T) {
 	require.NoError(t, showConsumer(c, cli.OutputTable, &oncelog.Consumer{Name: "mailer", Blocked: "retention"}))
 	require.Regexp(t, `mailer is blocked(?s:.*)oncelog consumers seek mailer 0\n`, out.String())
 }
+
+// With rare conditions, a node's count can end before the first waiting event.
+func TestAnUnfinishedCountIsAReasonToAsk(t *testing.T) {
+	t.Parallel()
+	s := &oncelog.Consumer{Name: "alerts", LagIsPartial: true}
+	require.True(t, hasWork(s))
+	require.Equal(t, "This drops the uncounted events that alerts still has to do.", removalWarning(s))
+}

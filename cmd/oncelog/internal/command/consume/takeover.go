@@ -63,8 +63,8 @@ func (o *consumeOptions) await(
 // events that stopped workers have left.
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	lost := query.DroppedEvents(&c.ConsumerSettings, s)
-	// A node counts the lag for only a second, so it may not reach the first event that meets the conditions.
-	isDone := c.Lag == 0 && c.NextDue.IsZero() && len(c.Where) == 0
+	// A node of the last release doesn't say whether its count has reached the first event that meets the conditions.
+	isDone := !hasWork(c) && len(c.Where) == 0
 	switch {
 	case lost == "" || c.Asked.IsZero() && isDone:
 		return nil

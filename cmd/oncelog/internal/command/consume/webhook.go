@@ -143,6 +143,9 @@ func (h *webhook) verdict(res *http.Response) error {
 			"If nobody needs the events, run \"oncelog consumers remove %s\"", err, h.consumer)}
 	case res.StatusCode == http.StatusTooManyRequests:
 		return oncelog.NotTried(err, cmp.Or(pause, busyPause))
+	// The whole receiver is down. If only this event waited, the consumer would set it aside, and try the next thousand.
+	case res.StatusCode == http.StatusServiceUnavailable && pause > time.Minute:
+		return oncelog.NotTried(err, pause)
 	case pause > 0:
 		return oncelog.RetryAfter(err, pause)
 	}

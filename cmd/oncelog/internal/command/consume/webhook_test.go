@@ -45,6 +45,18 @@ func TestABusyReceiverUsesNoAttempt(t *testing.T) {
 	}
 }
 
+func TestAReceiverThatIsDownForLongPausesTheWorker(t *testing.T) {
+	t.Parallel()
+	for after, failure := range map[string]error{"60": oncelog.RetryAfter(io.EOF, time.Minute), "120": oncelog.NotTried(io.EOF, 2*time.Minute)} {
+		var got, want *oncelog.AttemptError
+		require.ErrorAs(t, failure, &want)
+		response := &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Retry-After": {after}}}
+		require.ErrorAs(t, hookTo(t, "http://127.0.0.1:1").verdict(response), &got)
+		got.Err = want.Err
+		require.Equal(t, want, got)
+	}
+}
+
 // While no connection can be made to the receiver, its events wait and use no attempt.
 func TestAnUnreachableReceiverUsesNoAttempt(t *testing.T) {
 	t.Parallel()

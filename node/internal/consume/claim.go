@@ -186,6 +186,11 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *wire.Ack, advance b
 			// the claim, and the next claim ends this one.
 			continue
 		}
+		if number > 0 && !d.dead && k.isPaused(d.name) {
+			// This node may have been behind, and a paused consumer still grants the lanes that a worker
+			// already has. Their jobs must not start either, so the next round ends this claim.
+			continue
+		}
 		if number > 0 {
 			got.Claimed, err = k.granted(ctx, d.name, number, &o)
 			return got, err

@@ -28,3 +28,9 @@ func (k *Keeper) PauseConsumer(ctx context.Context, name string, isPaused bool) 
 	}
 	return k.Consumer(ctx, name)
 }
+
+// isPaused reports whether a consumer is paused, as far as this node knows.
+func (k *Keeper) isPaused(name string) bool {
+	c := k.FSM.Consumers().Find(name)
+	return c != nil && c.IsPaused()
+}

@@ -26,7 +26,8 @@ import (
 // nodes have columns, and all must give the same response.
 type reports struct {
 	*asker
-	secrets *secrets
+	secrets   *secrets
+	reminders *reminders
 	// sent counts the sales, and newest is the position of the last acknowledged one.
 	sent   int
 	newest uint64
@@ -212,6 +213,10 @@ func (r *reports) compare(ctx context.Context, a oncelog.Aggregation) {
 	for _, got := range responses {
 		// A question about all topics includes the shipper's lines, which retention can remove between two responses.
 		if a.Topics == nil && got.totals.Removed != want.totals.Removed {
+			continue
+		}
+		// It also includes the reminders, which can be erased at any time.
+		if a.Topics == nil && r.reminders.hasErased() {
 			continue
 		}
 		if !assert.ObjectsAreEqual(want.totals, got.totals) {

@@ -122,12 +122,15 @@ func randomWorker(random *rand.Rand) worker {
 	}
 }
 
-// connect returns the client of a process that is killed when life ends.
 func (m *team) connect(life context.Context, w worker) (*client.Client, error) {
-	host := rig.Spec(m.nodes[0]).Hosts(launch.ClientHost)
+	return connectProcess(life, m.cluster, func(t *http.Transport) http.RoundTripper { return &workerLink{t, w, m} })
+}
+
+// connectProcess returns the client of a process that is killed when life ends.
+func connectProcess(life context.Context, c *cluster.Cluster, link func(*http.Transport) http.RoundTripper) (*client.Client, error) {
+	host := rig.Spec(c.Nodes()[0]).Hosts(launch.ClientHost)
 	context.AfterFunc(life, host.Kill)
-	link := client.WithTransport(func(t *http.Transport) http.RoundTripper { return &workerLink{t, w, m} })
-	return m.cluster.Client(client.WithDialer(host.DialContext), link, client.WithLogger(slog.New(slog.DiscardHandler)),
+	return c.Client(client.WithDialer(host.DialContext), client.WithTransport(link), client.WithLogger(slog.New(slog.DiscardHandler)),
 		client.WithTimeout(rig.Patience))
 }
 

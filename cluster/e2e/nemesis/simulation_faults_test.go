@@ -131,6 +131,7 @@ func (s *simulation) setClock(n *cluster.Node) {
 	most := oneOf(s.random, time.Second, time.Minute, 10*time.Hour, 10*24*time.Hour)
 	offset := rig.Between(s.random, -most, most)
 	s.note("  by %s", offset)
+	s.reminders.clocks.note(n.Name(), offset, s.plan.nodes)
 	s.clocks[n.Name()].Store(int64(offset))
 	s.aging.hasWrongClocks = true
 }
@@ -139,7 +140,8 @@ func (s *simulation) setClock(n *cluster.Node) {
 func (s *simulation) advanceAllClocks(*cluster.Node) {
 	jump := rig.Between(s.random, time.Second, 5*time.Minute)
 	s.note("  by %s", jump)
-	for _, offset := range s.clocks {
+	for name, offset := range s.clocks {
+		s.reminders.clocks.note(name, time.Duration(offset.Load())+jump, s.plan.nodes)
 		offset.Add(int64(jump))
 	}
 	s.aging.hasWrongClocks = true

@@ -33,7 +33,9 @@ func (tr *traffic) readBack(ctx context.Context, nodes []*cluster.Node) error {
 	return tr.lookUp(ctx, nodes, keys, held)
 }
 
-func hasRetention(topic string) bool { return topic == linesRule.Topic || topic == agingRule.Topic }
+func hasRetention(topic string) bool {
+	return topic == linesRule.Topic || topic == agingRule.Topic || topic == remindersRule.Topic
+}
 
 // readNode reads all events of a node, and returns them by key.
 func (tr *traffic) readNode(ctx context.Context, n *cluster.Node, keys map[oncelog.Key]bool) (map[oncelog.Key]history.Operation, error) {

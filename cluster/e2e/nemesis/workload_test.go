@@ -44,6 +44,7 @@ type workload struct {
 	team       *team
 	viewing    *viewing
 	dashboard  *dashboard
+	reminders  *reminders
 	restores   *restores
 	// notices is nil unless the meters have thresholds.
 	notices *history.Notices
@@ -63,6 +64,8 @@ func newWorkload(t *testing.T, tr *traffic, c *cluster.Cluster, dir string, note
 	w.team = &team{asker: tr.asker(w.refunds.name + 1 + refunders), cluster: c}
 	w.viewing = &viewing{traffic: tr, firstName: w.team.name + 1, secrets: w.secrets}
 	w.dashboard = &dashboard{asker: tr.asker(w.viewing.firstName + viewers)}
+	w.reminders = &reminders{asker: tr.asker(w.dashboard.name + 1), cluster: c, jobs: newJobRecords()}
+	w.reports.reminders = w.reminders
 	w.restores = &restores{workload: w, random: rand.New(rand.NewPCG(tr.seed, 3))}
 	t.Cleanup(func() { w.keepHistory(t) })
 	return w
@@ -99,6 +102,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "keys", actsAfter: 2 * time.Minute, run: w.shipper.run, finish: w.shipper.finish},
 		{name: "retention", actsAfter: agingRule.MaxAge, start: w.aging.start, run: w.aging.run, finish: w.aging.finish},
 		{name: "workers", start: w.team.start, run: w.team.run, check: w.team.requireDone},
+		{name: "delays", start: w.reminders.start, run: w.reminders.run, finish: w.reminders.finish, check: w.reminders.requireDone},
 		{name: "bulk", run: func(ctx context.Context) { w.traffic.loadInBursts(ctx, w.shipper.name+1) }},
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},

@@ -133,6 +133,10 @@ func (r *reports) question() oncelog.Aggregation {
 		By:     someOf(r.random, 2, "customer", "plan", "user.id", "password", "topic", "source"),
 		Window: oneOf(r.random, "", "", "hour", "6h", "day", "week", "month"),
 	}
+	// The nodes reject two bounds that no number can meet.
+	if slices.Contains(a.Where, "amount>0.1") && slices.Contains(a.Where, "amount<=-0") {
+		a.Where = a.Where[:1]
+	}
 	// The secrets up to gone are all erased. A later one could be erased between two responses.
 	if gone := r.secrets.gone.Load(); gone > 0 && r.random.IntN(2) == 0 {
 		a.Topics = oneOf(r.random, nil, append([]string{rig.SecretTopic}, salesTopics...))

@@ -38,7 +38,7 @@ var (
 	}
 )
 
-// reminders is a job queue with a delay. Its workers die and give up on jobs, while operators pause the consumer, retry
+// reminders is a job queue with a delay. Its workers die and create dead letters, while operators pause the consumer, retry
 // its dead letters, move it back and erase jobs. No job may start early or be skipped, and no claim may get a job during
 // a pause or after the job's erasure. The workers need a simulated network.
 type reminders struct {
@@ -83,7 +83,7 @@ func (r *reminders) run(ctx context.Context) {
 	}
 }
 
-// keepPausing pauses and resumes the consumer, and records the times in which it was certainly paused.
+// keepPausing pauses and resumes the consumer, and records when it was certainly paused.
 func (r *reminders) keepPausing(ctx context.Context, a *asker) {
 	hasFailedResume := false
 	for sleep.For(ctx, rig.Between(a.random, 0, 8*time.Second)) {

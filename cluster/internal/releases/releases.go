@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/invariant"
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
@@ -43,6 +44,9 @@ func (r Release) Build(t testing.TB) string {
 	building.Lock()
 	defer building.Unlock()
 	program := filepath.Join(nodetest.Root(t), "bin", "releases", r.Commit)
+	if invariant.Enabled { // A benchmark must not get the slower program that tests have built.
+		program += "-invariants"
+	}
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}

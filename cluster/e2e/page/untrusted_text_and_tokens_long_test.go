@@ -150,7 +150,10 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 
 	logIn("Consumers", oncelog.TopicPatterns{"usage"}, access.Consume)
 	page.Await(browsertest.Text("#consumer h2"), "of-usage")
-	require.Equal(t, []string{"Consumers", "Log out", "of-usage", "Skip event 2 for of-usage", "Remove event 1 for of-usage", "openapi.json"}, controls())
+	require.Equal(t, []string{
+		"Consumers", "Log out", "of-usage", "Skip event 2 for of-usage", "Retry event 1 for of-usage", "Remove event 1 for of-usage",
+		"openapi.json",
+	}, controls())
 	logOut()
 
 	id := logIn(`Cluster\s+Events\s+Meters`, nil, access.Read)

@@ -95,3 +95,12 @@ func TestGOGCTakesPrecedence(t *testing.T) {
 	SetGCPercent(LoadGCPercent)
 	require.Equal(t, LoadGCPercent, debug.SetGCPercent(100))
 }
+
+func TestShortenKeepsSixtyCharacters(t *testing.T) {
+	t.Parallel()
+	for _, character := range []string{"a", "é", "漢"} {
+		full := strings.Repeat(character, 60)
+		require.Equal(t, full, Shorten([]byte(full)))
+		require.Equal(t, strings.Repeat(character, 59)+"…", Shorten([]byte(full+character)))
+	}
+}

@@ -2,8 +2,7 @@ package cli
 
 import (
 	"time"
-
-	"github.com/jedib0t/go-pretty/v6/table"
+	"unicode/utf8"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -16,7 +15,9 @@ type Rows struct {
 	*console.Console
 	JSON   bool
 	header []any
-	table  table.Writer
+	table  *console.Table
+	// count is the number of rows in table.
+	count int
 	// line is the buffer for a line of JSON.
 	line []byte
 }
@@ -41,7 +42,8 @@ func (r *Rows) AddRow(cells ...any) {
 		r.table = r.NewTable(r.header...)
 	}
 	r.table.AppendRow(cells)
-	if r.table.Length() == maxRows {
+	r.count++
+	if r.count == maxRows {
 		r.Flush()
 	}
 }
@@ -51,6 +53,7 @@ func (r *Rows) Flush() {
 	if r.table != nil {
 		r.table.Render()
 		r.table = nil
+		r.count = 0
 	}
 }
 
@@ -113,9 +116,16 @@ func TimeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 // Shorten returns a payload or a reason in a form that fits into a table.
 func Shorten(text []byte) string {
 	const most = 60
-	runes := []rune(console.OneLine(string(text[:min(len(text), 4*most)])))
-	if len(runes) <= most {
-		return string(runes)
+	line := console.OneLine(string(text[:min(len(text), utf8.UTFMax*most)]))
+	count, end := 0, 0
+	for i := range line {
+		count++
+		if count == most {
+			end = i
+		}
+		if count > most {
+			return line[:end] + "…"
+		}
 	}
-	return string(runes[:most-1]) + "…"
+	return line
 }

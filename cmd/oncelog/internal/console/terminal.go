@@ -126,7 +126,7 @@ func (p forPeople) Write(text []byte) (int, error) {
 func visible(text []byte) []byte {
 	shown := make([]byte, 0, len(text))
 	for len(text) > 0 {
-		if n := colorLength(text); n > 0 {
+		if n := cmp.Or(printableLength(text), colorLength(text)); n > 0 {
 			shown = append(shown, text[:n]...)
 			text = text[n:]
 			continue
@@ -147,9 +147,24 @@ func visible(text []byte) []byte {
 
 // OneLine returns a text from outside as part of a line: it replaces tabs and line breaks with
 // spaces, and disables colors. Otherwise the text could imitate other lines of this program.
-func OneLine(text string) string { return string(visible([]byte(lineBreaks.Replace(text)))) }
+func OneLine(text string) string {
+	if printableLength(text) == len(text) {
+		return text
+	}
+	return string(visible([]byte(lineBreaks.Replace(text))))
+}
 
 var lineBreaks = strings.NewReplacer("\t", " ", "\n", " ", "\r", " ", "\x1b", `\u001b`)
+
+// printableLength returns how many printable ASCII characters the text starts with.
+func printableLength[T string | []byte](text T) int {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return i
+		}
+	}
+	return len(text)
+}
 
 // colorLength returns the length of the color code at the start of the text, or 0.
 func colorLength(text []byte) int {

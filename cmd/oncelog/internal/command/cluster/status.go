@@ -4,9 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -15,15 +12,12 @@ import (
 // status shows each node's own view, so that a node that is cut off visibly falls behind.
 func (s *session) status(ctx context.Context) error {
 	t := s.console.NewTable("node", "state", "events", "duplicates", "web page")
-	t.SetColumnConfigs([]table.ColumnConfig{
-		{Name: "events", Align: text.AlignRight}, {Name: "duplicates", Align: text.AlignRight},
-	})
 	for _, n := range s.nodes.Nodes() {
 		state, stats := s.stateOf(ctx, n)
 		if s.slow[n] {
 			state += ", slow"
 		}
-		var events, duplicates any = "", ""
+		var events, duplicates any
 		if stats != nil {
 			events, duplicates = console.Number(stats.Unique), console.Number(stats.Duplicates)
 		}

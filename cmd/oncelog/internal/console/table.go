@@ -80,7 +80,7 @@ func isNumber(value any) bool {
 	return v.CanInt() || v.CanUint() || v.CanFloat()
 }
 
-// Render writes the table to standard output. [Console.OutputError] tells whether that has failed.
+// Render writes the table to standard output. [Console.OutputError] reports whether that has failed.
 func (t *Table) Render() {
 	var lines, line []byte
 	for _, row := range t.rows {

@@ -43,7 +43,7 @@ func TestServiceIsLockedDown(t *testing.T) {
 // rclone saves a renewed OAuth token by renaming a new file over its settings, so it needs the whole directory.
 func TestServicesLetRcloneSaveItsTokens(t *testing.T) {
 	t.Parallel()
-	settings := fromManual(t, "backup-files.md", `RCLONE_CONFIG=([\w/.]+)`)
+	settings := fromManual(t, "backup.md", `RCLONE_CONFIG=([\w/.]+)`)
 	for _, name := range []string{"backup", "export"} {
 		unit, err := os.ReadFile("oncelog-" + name + ".service")
 		require.NoError(t, err)

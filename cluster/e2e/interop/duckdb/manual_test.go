@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// fromManual returns the first group of a pattern in the manual.
-func fromManual(t testing.TB, pattern string) string {
+// fromManual returns the first group of a pattern in a page of the manual.
+func fromManual(t testing.TB, page, pattern string) string {
 	t.Helper()
-	manual, err := os.ReadFile("../../../../docs/export.md")
+	manual, err := os.ReadFile("../../../../docs/" + page)
 	check(t, err)
 	return strings.ReplaceAll(string(regexp.MustCompile(pattern).FindSubmatch(manual)[1]), "s3:bucket", "./bucket")
 }
@@ -34,9 +34,9 @@ func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 	if _, err := exec.LookPath("rclone"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("no rclone here, which this test needs: apt-get install rclone")
 	}
-	export := strings.Fields(fromManual(t, `(?m)^oncelog (export .*parquet.*)`) + " --column n:integer --column b:boolean")
-	zone, total, _ := strings.Cut(fromManual(t, `(?m)^duckdb -c "(.*)"`), ";")
-	erase := strings.Fields(fromManual(t, `(?m)^oncelog (export erase .*)`) + " --yes")
+	export := strings.Fields(fromManual(t, "export.md", `(?m)^oncelog (export .*parquet.*)`) + " --column n:integer --column b:boolean")
+	zone, total, _ := strings.Cut(fromManual(t, "export.md", `(?m)^duckdb -c "(.*)"`), ";")
+	erase := strings.Fields(fromManual(t, "erasing.md", `(?m)^oncelog (export erase .*)`) + " --yes")
 	view := exampleView(t)
 	earlier, err := filepath.Abs("../../../../cmd/oncelog/internal/acceptance/testdata/exports")
 	check(t, err)

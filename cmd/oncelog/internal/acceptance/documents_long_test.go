@@ -49,7 +49,7 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.SkipShort(t)
-			requireCommandsWork(t, name, portsOfNewCluster(t), func(string) {})
+			requireCommandsWork(t, pageOfManual(t, name), portsOfNewCluster(t), func(string) {})
 		})
 	}
 }
@@ -58,7 +58,8 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 func TestCommandsOfTheGuidesToBalances(t *testing.T) {
 	t.Parallel()
 	testenv.SkipShort(t)
-	for _, name := range []string{"balances.md", "moving-in.md"} {
+	_, movingIn := partsOfBilling(t)
+	for name, text := range map[string]string{"balances.md": pageOfManual(t, "balances.md"), "billing.md": movingIn} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var months atomic.Int32
@@ -67,7 +68,7 @@ func TestCommandsOfTheGuidesToBalances(t *testing.T) {
 				return time.Date(2026, time.December+time.Month(months.Load()), 21, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
 			}
 			c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) { c.Clock = clock }))
-			requireCommandsWork(t, name, strings.NewReplacer("http://127.0.0.1:8080", c.URLs()[0]), func(commands string) {
+			requireCommandsWork(t, text, strings.NewReplacer("http://127.0.0.1:8080", c.URLs()[0]), func(commands string) {
 				if strings.Contains(commands, "last-month") {
 					months.Store(1)
 				}
@@ -76,26 +77,40 @@ func TestCommandsOfTheGuidesToBalances(t *testing.T) {
 	}
 }
 
+func pageOfManual(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(repository + "/docs/" + name)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// partsOfBilling splits docs/billing.md. Its invoices continue docs/totals.md, but moving in
+// starts with an empty cluster.
+func partsOfBilling(t *testing.T) (invoices, movingIn string) {
+	t.Helper()
+	invoices, movingIn, found := strings.Cut(pageOfManual(t, "billing.md"), "\n## Move a running business in\n")
+	require.True(t, found)
+	return invoices, movingIn
+}
+
 // requireCommandsWork calls prepare before each block of commands.
-func requireCommandsWork(t *testing.T, document string, ports *strings.Replacer, prepare func(commands string)) {
+func requireCommandsWork(t *testing.T, text string, ports *strings.Replacer, prepare func(commands string)) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("no curl here, which the document uses")
 	}
-	text, err := os.ReadFile(repository + "/docs/" + document)
-	require.NoError(t, err)
-	if _, err := exec.LookPath("jq"); err != nil && strings.Contains(string(text), "| jq ") {
+	if _, err := exec.LookPath("jq"); err != nil && strings.Contains(text, "| jq ") {
 		t.Skip("no jq here, which the document uses")
 	}
-	examples := example.FindAllStringSubmatch(string(text), -1)
+	examples := example.FindAllStringSubmatch(text, -1)
 	require.NotEmpty(t, examples)
-	require.Len(t, examples, strings.Count(string(text), "```text"), "each output stands below its commands")
+	require.Len(t, examples, strings.Count(text, "```text"), "each output stands below its commands")
 
 	here := t.TempDir()
 	program, err := os.Executable()
 	require.NoError(t, err)
 	require.NoError(t, os.Mkdir(filepath.Join(here, "bin"), 0o700))
 	require.NoError(t, os.Symlink(program, filepath.Join(here, "bin", "oncelog")))
-	for _, file := range savedFile.FindAllStringSubmatch(string(text), -1) {
+	for _, file := range savedFile.FindAllStringSubmatch(text, -1) {
 		require.NoError(t, os.WriteFile(filepath.Join(here, file[1]), []byte(file[2]), 0o600))
 	}
 	environment := append(os.Environ(), ports.Replace("ONCELOG_TARGETS=http://127.0.0.1:8080"))
@@ -438,7 +453,8 @@ func startNginx(t *testing.T, program, config string, nodes ...string) *http.Cli
 	return &http.Client{Transport: transport, Timeout: 10 * time.Second}
 }
 
-// On a new cluster, the commands in docs/totals.md print the output below them, in this order.
+// On a new cluster, the commands in docs/totals.md, and then those for the invoices in
+// docs/billing.md, print the output below them.
 func TestCommandsOfTotals(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -448,10 +464,10 @@ func TestCommandsOfTotals(t *testing.T) {
 			t.Skipf("no %s here, which the document uses", program)
 		}
 	}
-	text, err := os.ReadFile(repository + "/docs/totals.md")
-	require.NoError(t, err)
-	examples := example.FindAllStringSubmatch(string(text), -1)
-	require.Len(t, examples, strings.Count(string(text), "```sh"), "each command has its output")
+	invoices, _ := partsOfBilling(t)
+	text := pageOfManual(t, "totals.md") + invoices
+	examples := example.FindAllStringSubmatch(text, -1)
+	require.Len(t, examples, strings.Count(text, "```sh"), "each command has its output")
 
 	here := t.TempDir()
 	program, err := os.Executable()

@@ -192,9 +192,9 @@ func TestTheGuidesNodeForTestsInAContainer(t *testing.T) {
 }
 
 func TestTheGuidesSingleContainerNeedsAToken(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/one-machine.md")
+	guide, err := os.ReadFile("../../docs/operations.md")
 	require.NoError(t, err)
-	section := regexp.MustCompile(`(?s)## In a container.*?\n## `).FindString(string(guide))
+	section := regexp.MustCompile(`(?s)### In a container.*?\n##`).FindString(string(guide))
 	p := newProject(t)
 	p.run("./containers", "image")
 	address := strings.TrimPrefix(p.targets[0], "https://")

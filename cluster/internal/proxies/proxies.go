@@ -1,4 +1,4 @@
-// Package proxies starts reverse proxies in front of a test's nodes, with the configurations in docs/operations.md.
+// Package proxies starts reverse proxies in front of a test's nodes, with the configurations in cluster/deploy/proxies.
 //
 // A proxy verifies the nodes' certificates as the manual says, so the cluster needs a secret. Only nginx also works
 // without one. Toward its clients, a proxy speaks plain HTTP on loopback, because a test has no certificate
@@ -29,8 +29,8 @@ import (
 type Proxy struct {
 	// Name is the name of the program.
 	Name string
-	// language marks the configuration's block in the manual.
-	language string
+	// file is the name of the configuration in cluster/deploy/proxies.
+	file string
 	// path is where the configuration serves the API.
 	path string
 	// localize turns the configuration into a whole file for a proxy that listens on addr, and only writes to dir.
@@ -41,9 +41,9 @@ type Proxy struct {
 
 // The proxies in the manual.
 var (
-	Nginx   = Proxy{"nginx", "nginx", "/log", localNginx, []string{"-p", ".", "-e", "stderr", "-c"}}
-	HAProxy = Proxy{"haproxy", "haproxy", "", localHAProxy, []string{"-db", "-f"}}
-	Caddy   = Proxy{"caddy", "caddyfile", "", localCaddy, []string{"run", "--adapter", "caddyfile", "--config"}}
+	Nginx   = Proxy{"nginx", "nginx.conf", "/log", localNginx, []string{"-p", ".", "-e", "stderr", "-c"}}
+	HAProxy = Proxy{"haproxy", "haproxy.cfg", "", localHAProxy, []string{"-db", "-f"}}
+	Caddy   = Proxy{"caddy", "Caddyfile", "", localCaddy, []string{"run", "--adapter", "caddyfile", "--config"}}
 )
 
 func localNginx(t *testing.T, config, addr, dir string) string {
@@ -62,7 +62,7 @@ func localHAProxy(t *testing.T, config, addr, _ string) string {
 	return "global\n    maxconn 500\n" + replace(t, config, ":443 ssl crt /etc/haproxy/example.com.pem", addr)
 }
 
-// CaddyBuffers is the manual's directive that makes Caddy receive a whole body first.
+// CaddyBuffers is the directive that makes Caddy receive a whole body first.
 const CaddyBuffers = "request_buffers unlimited"
 
 func localCaddy(t *testing.T, config, addr, _ string) string {
@@ -75,10 +75,10 @@ func localCaddy(t *testing.T, config, addr, _ string) string {
 	return "{\nadmin off\nauto_https off\n}\n" + replace(t, config, "example.com {", "http://"+addr+" {\nbind 127.0.0.1")
 }
 
-// Without returns the proxy without a directive of the manual.
+// Without returns the proxy without a directive of its configuration.
 func (p Proxy) Without(directive string) Proxy { return p.With(directive, "") }
 
-// With returns the proxy with a text of the manual replaced.
+// With returns the proxy with a text of its configuration replaced.
 func (p Proxy) With(old, by string) Proxy {
 	localize := p.localize
 	p.localize = func(t *testing.T, config, addr, dir string) string {
@@ -146,10 +146,12 @@ func freeAddr(t *testing.T) string {
 	return fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)
 }
 
-// configFor returns the manual's configuration with the addresses and the certificate of a cluster.
+// configFor returns the proxy's configuration with the addresses and the certificate of a cluster.
 func (p Proxy) configFor(t *testing.T, c *cluster.Cluster, dir string) string {
 	t.Helper()
-	config, nodes := block(t, "(?s)```"+p.language+"\n(.*?)```"), c.Nodes()
+	text, err := os.ReadFile(filepath.Join(nodetest.Root(t), "cluster", "deploy", "proxies", p.file))
+	require.NoError(t, err)
+	config, nodes := string(text), c.Nodes()
 	for i := range 3 {
 		config = replace(t, config, fmt.Sprintf("10.0.0.%d:8080", i+1), nodes[i%len(nodes)].Addresses().HTTP)
 	}

@@ -59,11 +59,23 @@ func program(tb testing.TB) string {
 // in place of those of "make cluster".
 func manual(t *testing.T, section string, nodes ...*cluster.Node) string {
 	t.Helper()
+	return withAddresses(codeBlock(t, "logs.md", section), nodes)
+}
+
+// exampleConfig is like manual, for one of the files that the page links to.
+func exampleConfig(t *testing.T, name string, nodes ...*cluster.Node) string {
+	t.Helper()
+	config, err := os.ReadFile("../../../../docs/examples/shippers/" + name)
+	require.NoError(t, err)
+	return withAddresses(string(config), nodes)
+}
+
+func withAddresses(config string, nodes []*cluster.Node) string {
 	var addresses []string
 	for i, n := range nodes {
 		addresses = append(addresses, "localhost:"+strconv.Itoa(8080+i), n.Addresses().HTTP)
 	}
-	return strings.NewReplacer(addresses...).Replace(codeBlock(t, "logs.md", section))
+	return strings.NewReplacer(addresses...).Replace(config)
 }
 
 // codeBlock returns the first code block in a section of a page of the manual.

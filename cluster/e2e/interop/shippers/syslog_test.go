@@ -155,7 +155,7 @@ func startRsyslog(t *testing.T, c *cluster.Cluster, file string) {
 	config := fmt.Sprintf(`global(workDirectory=%q)
 		module(load="imfile")
 		input(type="imfile" file=%q tag="rsyslog")
-		`, dir, file) + manual(t, "rsyslog", c.Nodes()...)
+		`, dir, file) + exampleConfig(t, "rsyslog.conf", c.Nodes()...)
 	startShipper(t, dir, config, "rsyslogd", "-n", "-f", dir+"/config", "-i", dir+"/pid", "-M", modules[0])
 }
 
@@ -169,7 +169,7 @@ func startSyslogNG(t *testing.T, c *cluster.Cluster, file string) {
 @include "%s/usr/share/syslog-ng/include/scl/elasticsearch/elastic-http.conf"
 		options { use-dns(no); };
 		source s_src { file(%q flags(no-parse) program-override("syslog-ng")); };
-		`, filepath.Base(modules[0]), unpacked, file) + strings.ReplaceAll(manual(t, "syslog-ng", c.Nodes()...), "/var/lib/syslog-ng", dir)
+		`, filepath.Base(modules[0]), unpacked, file) + strings.ReplaceAll(exampleConfig(t, "syslog-ng.conf", c.Nodes()...), "/var/lib/syslog-ng", dir)
 	startShipper(t, dir, config, "syslog-ng", "--foreground", "--stderr", "--no-caps", "--module-path", modules[0],
 		"--cfgfile", dir+"/config", "--pidfile", dir+"/pid", "--persist-file", dir+"/persist", "--control", dir+"/control")
 }

@@ -25,9 +25,8 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	t.Parallel()
 	guide := readFile(t, repository, "docs/go.md") + readFile(t, repository, "docs/testing.md")
 	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
-	require.Len(t, code, 7)
-	newClient, service, trialTest, tests, holdTest := code[0], code[1], code[2], code[3]+code[5], code[4]
-	require.Equal(t, readFile(t, repository, "docs/examples/billing/trial_test.go"), trialTest)
+	require.Len(t, code, 5)
+	newClient, service, tests, replica := code[0], code[1], code[2]+code[3], code[4]
 	commands := codeBlocks(guide, "sh")
 	getClient := commands[0]
 	getClustertest := commands[slices.IndexFunc(commands, func(c string) bool { return strings.Contains(c, "testify") })]
@@ -49,11 +48,10 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.NotRegexp(t, `pebble|hashicorp`, readFile(t, m.dir, "go.sum"), "users of the client download the server")
 
 		m.write("billing_test.go", tests)
-		m.write("trial_test.go", trialTest)
-		m.write("hold_test.go", holdTest)
+		m.write("trial_test.go", readFile(t, repository, "docs/examples/billing/trial_test.go"))
 		m.write("faults_test.go", strings.Replace(readFile(t, ".", "synctest_test.go"), "clustertest_test", "billing", 1))
 		m.run(getClustertest)
-		require.Equal(t, 5, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
+		require.Equal(t, 4, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
 		require.Contains(t, m.compile(".", "! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})
@@ -71,35 +69,31 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		getShop, runShop, _ := strings.Cut(strings.TrimSpace(codeBlocks(embedding, "sh")[0]), "\n")
 		m := newModule(t)
 		m.run(getShop)
-		guideCode := codeBlocks(embedding, "go")
-		require.Contains(t, readFile(t, repository, "docs/examples/embedded/main.go"), guideCode[len(guideCode)-1], "how a replica retires")
 		require.Contains(t, m.compile("github.com/oncelog/oncelog/docs/examples/embedded", "i=1; "+runShop+" -help"), "-gossip")
 	})
 
 	t.Run("an embedded cluster", func(t *testing.T) {
 		m := newModule(t)
-		m.write("poll_test.go", embeddingImports+strings.Join(codeBlocks(embedding, "go"), "\n")+workerTest+`
+		m.write("poll_test.go", embeddingImports+strings.Join(codeBlocks(embedding, "go"), "\n")+viewTest+`
 			func Example() {
 				ctx := context.Background()
 				config := node.Config{DataDir: "data", RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", DisableHTTP: true}
 				order, _ := oncelog.NewEvent("order", "{}")
-				`+code[6]+`
+				`+replica+`
 				fmt.Println(err)
 				// Output:
 				// orders: 1
 				// <nil>
 			}`)
 		m.run("go get github.com/oncelog/oncelog/cluster/clustertest")
-		require.Equal(t, 3, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
+		require.Equal(t, 2, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 	})
 }
 
 // embeddingImports is what an editor would add to the code of docs/embedding.md.
 const embeddingImports = `package poll
 	import (
-		"context"; "errors"; "fmt"; "io"; "log/slog"; "net"; "net/http"; "os/signal"; "syscall"; "testing"; "testing/synctest"; "time"
-
-		"golang.org/x/sync/errgroup"
+		"context"; "fmt"; "log/slog"; "net/http"; "net/http/httptest"; "testing"; "testing/synctest"
 
 		"github.com/oncelog/oncelog"
 		"github.com/oncelog/oncelog/cluster/clustertest"
@@ -108,16 +102,22 @@ const embeddingImports = `package poll
 	)
 `
 
-// workerTest fails if a replica of docs/embedding.md ends with its worker, or if the worker doesn't start again.
-const workerTest = `
-	func TestAReplicaOutlivesItsConsumer(t *testing.T) {
+// viewTest runs the view of docs/embedding.md. The shop's own tests cover the rest of that guide.
+const viewTest = `
+	func TestTheViewCountsEachVoteOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			events := clustertest.Start(t, clustertest.WithService(serve)).Client()
-			for range 2 {
-				time.Sleep(20 * time.Second)
-				if err := events.RemoveConsumer(t.Context(), "thanks"); err != nil {
+			events := clustertest.Start(t).Client()
+			for _, voter := range []string{"ada", "bob", "bob"} {
+				vote, _ := oncelog.NewEvent("vote", map[string]string{"voter": voter})
+				vote.EventID = voter
+				if _, err := events.Publish(t.Context(), vote); err != nil {
 					t.Fatal(err)
 				}
+			}
+			page := httptest.NewRecorder()
+			showVotes(events)(page, httptest.NewRequestWithContext(t.Context(), "GET", "/votes", nil))
+			if votes := page.Body.String(); votes != "2" {
+				t.Fatalf("the votes are %q", votes)
 			}
 		})
 	}

@@ -32,7 +32,7 @@ func TestTheGuideToTestsInPython(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
 	skipUnless(t, canImport(t, python, "pytest", "freezegun"))
-	dir := copyExamples(t, map[string]string{"toml": "definitions.toml", "ini": "pytest.ini", "python": "test_billing.py"})
+	dir := copyExamples(t, map[string]string{"ini": "pytest.ini", "python": "test_billing.py"})
 	require.NoError(t, os.WriteFile(dir+"/test_clock.py", []byte(document(t, "cluster/e2e/interop/packages/testdata/clock_test.py")), 0o600))
 	out := run(t, dir, environment(binary(t), "PYTEST_PLUGINS=oncelog.pytest_plugin"), "sh", "-c", `! "$0" -m pytest`, python)
 	require.Contains(t, out, "1 failed, 11 passed")

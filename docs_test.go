@@ -95,7 +95,9 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	require.NoError(t, err)
 	links := linksOf(t, index)
 	for _, page := range pages {
-		if page != index && !slices.ContainsFunc(links, func(l link) bool { return l.file == page }) {
+		// Such a page only forwards the links of an earlier release.
+		hasMoved := strings.Contains(textOf(t, page), "This page has moved.")
+		if page != index && !hasMoved && !slices.ContainsFunc(links, func(l link) bool { return l.file == page }) {
 			t.Errorf("%s doesn't link to %s", index, page)
 		}
 	}

@@ -3,7 +3,7 @@
 #   kubectl apply -f kubernetes-backup.yaml
 #   kubectl create job first-backup --from cronjob/oncelog-backup
 #
-# To copy them elsewhere, use the image of Dockerfile.rclone, and add --copy-to to args: see docs/backup-files.md. Also set
+# To copy them elsewhere, use the image of Dockerfile.rclone, and add --copy-to to args: see docs/backup.md#save-a-backup. Also set
 # backoffLimit to 0, because each retry saves a backup.
 #
 # To turn them off, run "kubectl delete cronjob oncelog-backup". "kubectl delete -f" would delete the backups, too.

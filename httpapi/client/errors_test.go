@@ -19,7 +19,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// This is the table in docs/api.md.
+// docs/publish.md#retries has these rules.
 func TestRetryable(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[int]bool{

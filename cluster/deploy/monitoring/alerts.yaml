@@ -147,7 +147,7 @@ groups:
         annotations:
           summary: The last nightly backup or its copy failed
           do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
-          runbook: backup-files.md#nightly-backups
+          runbook: backup.md#nightly-backups
       # 27 hours allow for a slow backup and for daylight saving time. Without abs, a clock that was far ahead
       # would hide missing backups. Nodes remember the last report, so a switch to backup-to must end the alert.
       - alert: OncelogBackupMissing
@@ -158,7 +158,7 @@ groups:
         annotations:
           summary: "No nightly backup for {{ $value | humanizeDuration }}"
           do: Check that the timer or the CronJob is on, and that its token is valid. Then run the backup again.
-          runbook: backup-files.md#nightly-backups
+          runbook: backup.md#nightly-backups
       # The two alerts above stay silent if no report ever arrives, as with a wrong address or token. A new
       # cluster has 27 hours for its first backup. Delete this rule if you save backups in another way.
       - alert: OncelogBackupNeverReported
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: No node has heard of a nightly backup
           do: Turn the timer or the CronJob on. If it's on, its log shows why it can't reach the nodes.
-          runbook: backup-files.md#nightly-backups
+          runbook: backup.md#nightly-backups
       # These metrics come from "oncelog export --report NAME", and work like those of backups.
       - alert: OncelogExportFailed
         expr: >
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: "Keys have outlived keep-keys by {{ $value | humanizeDuration }}"
           do: '"oncelog status" names the topic and the cause, such as a sender whose clock is ahead. Overdue keys take memory and disk space.'
-          runbook: keys.md#when-keys-expire
+          runbook: retention.md#when-keys-expire
       # With "for: 1d", each restart of a single node would begin a new day.
       - alert: OncelogRetentionPaused
         expr: >

@@ -26,7 +26,7 @@ tests:
             exp_annotations:
               summary: No node has heard of a nightly backup
               do: Turn the timer or the CronJob on. If it's on, its log shows why it can't reach the nodes.
-              runbook: backup-files.md#nightly-backups
+              runbook: backup.md#nightly-backups
   - name: n2 misses the second report, and then n1, which has it, is down
     interval: 1h
     input_series:
@@ -53,7 +53,7 @@ tests:
             exp_annotations:
               summary: The last nightly backup or its copy failed
               do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
-              runbook: backup-files.md#nightly-backups
+              runbook: backup.md#nightly-backups
       - { eval_time: 47h, alertname: OncelogBackupFailed, exp_alerts: *failed }
       - { eval_time: 27h, alertname: OncelogBackupMissing }
       - eval_time: 28h
@@ -63,7 +63,7 @@ tests:
             exp_annotations:
               summary: No nightly backup for 1d 4h 0m 0s
               do: Check that the timer or the CronJob is on, and that its token is valid. Then run the backup again.
-              runbook: backup-files.md#nightly-backups
+              runbook: backup.md#nightly-backups
       - { eval_time: 48h, alertname: OncelogBackupFailed }
       - { eval_time: 48h, alertname: OncelogBackupMissing }
   - name: the very first backup fails

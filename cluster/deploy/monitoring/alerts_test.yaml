@@ -136,7 +136,7 @@ tests:
             exp_annotations:
               summary: Keys have outlived keep-keys by 9h 0m 0s
               do: '"oncelog status" names the topic and the cause, such as a sender whose clock is ahead. Overdue keys take memory and disk space.'
-              runbook: keys.md#when-keys-expire
+              runbook: retention.md#when-keys-expire
   # A node that hangs behind, a full queue, a log that differs, an election every two minutes.
   - interval: 15s
     input_series:

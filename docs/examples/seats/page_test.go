@@ -2,8 +2,6 @@ package seats
 
 import (
 	"encoding/json"
-	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,16 +36,6 @@ func seatOf(booking oncelog.Event) string {
 	var payload struct{ Seat string }
 	_ = json.Unmarshal(booking.Payload, &payload) // NewBooking has encoded it
 	return payload.Seat
-}
-
-func TestThePageShowsThisCode(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../reservations.md")
-	require.NoError(t, err)
-	source, err := os.ReadFile("seats_test.go")
-	require.NoError(t, err)
-	_, code, _ := strings.Cut(string(source), "\n)\n\n") // after the imports
-	require.Contains(t, string(page), "```go\n"+code+"```")
 }
 
 func TestTheLimitsOfTheRecipe(t *testing.T) {

@@ -58,7 +58,7 @@ func postFile(t *testing.T, sender, file, url, preference string) string {
 // manualsNginx returns the manual's settings for large files, without TLS.
 func manualsNginx(t *testing.T, dir, addr, node string) string {
 	t.Helper()
-	config := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindStringSubmatch(document(t, "docs/operations.md"))[1]
+	config := document(t, "cluster/deploy/proxies/nginx.conf")
 	config = regexp.MustCompile(`(?m)^ *(proxy_)?ssl_.*\n`).ReplaceAllString(config, "")
 	config = regexp.MustCompile(`10\.0\.0\.\d:8080`).ReplaceAllString(config, node)
 	config = strings.NewReplacer("https:", "http:", "443 ssl", addr, "/log/", "/", "size 32m", "size 0").Replace(config)

@@ -45,7 +45,7 @@ var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 func TestCommandsOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, name := range []string{"theory.md", "meters.md", "retention.md", "keys.md", "notices.md", "definitions.md"} {
+	for _, name := range []string{"theory.md", "meters.md", "retention.md", "notices.md", "definitions.md"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.SkipShort(t)
@@ -277,7 +277,7 @@ func TestNginxServesTheAPI(t *testing.T) {
 	good(t, "", "secret", "new", secret)
 	require.NoError(t, os.WriteFile(ca, []byte(good(t, "", "secret", "ca", secret)), 0o600))
 	node := startCommand(t, append(serveArgs(filepath.Join(dir, "data")), "--cluster-secret-file", secret)...)
-	config := strings.Replace(nginxConfig(t, "operations.md"), "/etc/nginx/oncelog-ca.crt", ca, 1)
+	config := strings.Replace(nginxFile(t), "/etc/nginx/oncelog-ca.crt", ca, 1)
 	api := startNginx(t, program, config, node.err.Find(t, `serves https://([0-9.:]+)`))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://example.com/log/events", http.NoBody)
 	require.NoError(t, err)
@@ -304,7 +304,7 @@ func TestAKilledNodeBehindNginx(t *testing.T) {
 	}
 	good(t, events.String(), "publish", "--timeout", "1m", "--targets", "http://"+addr)
 
-	config := toPlainNodes(nginxConfig(t, "operations.md"))
+	config := toPlainNodes(nginxFile(t))
 	const newer = "proxy_http_version 1.1;"
 	require.Contains(t, config, newer)
 	reader := startNginx(t, program, strings.Replace(config, newer, "proxy_buffering off;", 1), addr)
@@ -370,6 +370,14 @@ func nginxProgram(t *testing.T) string {
 	return ""
 }
 
+// nginxFile returns the complete configuration that docs/operations.md links to.
+func nginxFile(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(repository + "/cluster/deploy/proxies/nginx.conf")
+	require.NoError(t, err)
+	return string(text)
+}
+
 // nginxConfig returns the nginx configuration in a document.
 func nginxConfig(t *testing.T, document string) string {
 	t.Helper()
@@ -387,11 +395,11 @@ func toPlainNodes(config string) string {
 	return strings.Replace(config, "proxy_pass https:", "proxy_pass http:", 1)
 }
 
-// webhooksConfig returns the configuration of docs/operations.md with the lines that
+// webhooksConfig returns the complete configuration with the lines that
 // docs/webhooks.md changes or adds.
 func webhooksConfig(t *testing.T) string {
 	t.Helper()
-	config := nginxConfig(t, "operations.md")
+	config := nginxFile(t)
 	old := regexp.MustCompile(`(?ms)^    location .*?^    \}\n`).FindString(config)
 	require.NotEmpty(t, old)
 	location := old

@@ -169,7 +169,7 @@ class TheGuides(unittest.TestCase):
     def test_the_sample_grants_have_the_key_of_the_recipe(self):
         service = start_service(log=mock.Mock())
         service.grant_month("acme", "sub-1", 20, datetime(2026, 12, 15, tzinfo=UTC))
-        for page in ("balances.md", "moving-in.md"):
+        for page in ("balances.md", "billing.md"):
             keys = re.findall(r'(?:--event-id |"event_id":")([^ "]*sub-1[^ "]*)',
                               Path("../../../../docs", page).read_text())
             self.assertEqual(keys, [service.log.publish.call_args.kwargs["event_id"]])

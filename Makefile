@@ -165,18 +165,21 @@ IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/o
 CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
 	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
 # The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -overlay "$$(.ci/race-overlay)" -tags long,pebblegozstd ./node ./raftfsm/store ./cluster/e2e/nemesis $(CONCURRENT)
+RACE_TAGS = pebblegozstd
+RACE = -race -overlay "$$(.ci/race-overlay)" -tags $(RACE_TAGS) ./node ./raftfsm/store ./cluster/e2e/nemesis $(CONCURRENT)
 # By default, the detector maps new shadow memory for each large allocation, which doubles the page faults.
 RACE_OPTIONS = suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
-.PHONY: race race-all
-race: export TMPDIR ?= $(FAST_TMPDIR)
+.PHONY: race race-long race-all
+race race-long: export TMPDIR ?= $(FAST_TMPDIR)
 # More random cases start the same goroutines again. In CI, "make test" tries them all.
-race: export RAPID_CHECKS ?= 10
-race: ## the tests of the packages with goroutines or locks, with the race detector; it needs a C compiler
+race race-long: export RAPID_CHECKS ?= 10
+race-long race-all: RACE_TAGS := long,$(RACE_TAGS)
 race-all: RACE += $(IN_ONE_PROCESS)
+race: ## the tests of the packages with goroutines or locks, with the race detector; it needs a C compiler
+race-long: ## the same, including their long tests
 race-all: ## the same for all tests that run in one process, including the acceptance tests
-race race-all:
+race race-long race-all:
 	CGO_ENABLED=1 GORACE="$(RACE_OPTIONS)" $(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
 
 # Only compiles, so that "make race" can start sooner.

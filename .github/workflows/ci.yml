@@ -46,6 +46,9 @@ jobs:
             /go/pkg/mod
             ~/.cache/go-build
             ~/.cache/golangci-lint
-          key: go-${{ matrix.part }}-${{ hashFiles('**/go.sum', 'Makefile') }}
-          restore-keys: go-${{ matrix.part }}-
+          # A cache is only saved under a new key, so the key includes the commit.
+          key: go-${{ matrix.part }}-${{ hashFiles('**/go.sum', 'Makefile') }}-${{ github.sha }}
+          restore-keys: |
+            go-${{ matrix.part }}-${{ hashFiles('**/go.sum', 'Makefile') }}-
+            go-${{ matrix.part }}-
       - run: .ci/run ${{ matrix.part }}

@@ -10,6 +10,20 @@ permissions:
   contents: read
 
 jobs:
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: golang:1.26-bookworm
+      options: --init --tmpfs /dev/shm:rw,exec,size=5g --privileged
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: chown -R root:root .
+      - run: .ci/run full
+
   make:
     strategy:
       fail-fast: false

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import json
+import secrets
 from collections.abc import Mapping
 from datetime import date, datetime
 from decimal import Decimal
@@ -10,13 +11,20 @@ from numbers import Real
 from typing import Any
 from uuid import UUID
 
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+# The standard encoder is fast, but can't write a Decimal as a number. So it writes a string with this mark at both ends,
+# and dumps removes the marks along with the quotes. No mark leaves this module, so nobody's text can contain one.
+_MARK = secrets.token_hex(16)
 
 
 def plain(value: Any) -> Any:
     """Return a copy in JSON's own types, as far as that's possible. A Decimal stays as it is."""
     if type(value) in (str, int, float, bool):
         return value
+    # Python takes such a time for local and a node for UTC, and the two can be in different months.
+    if isinstance(value, datetime) and value.utcoffset() is None:
+        raise ValueError(f"{value} has no time zone: use datetime.now(timezone.utc), or set tzinfo")
+    if isinstance(value, date):
+        return value.isoformat()
     if isinstance(value, Mapping):
         return {plain(name): plain(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
@@ -25,11 +33,6 @@ def plain(value: Any) -> Any:
         return str.__str__(value)  # str() would return the name of an Enum's member.
     if isinstance(value, Enum):
         return plain(value.value)
-    # Python takes such a time for local and a node for UTC, and the two can be in different months.
-    if isinstance(value, datetime) and value.utcoffset() is None:
-        raise ValueError(f"{value} has no time zone: use datetime.now(timezone.utc), or set tzinfo")
-    if isinstance(value, date):
-        return value.isoformat()
     if isinstance(value, UUID):
         return str(value)
     if hasattr(value, "__index__"):  # an integer of another library, such as NumPy
@@ -37,26 +40,37 @@ def plain(value: Any) -> Any:
     return float(str(value)) if isinstance(value, Real) else value
 
 
+class _Encoder(json.JSONEncoder):
+    def default(self, value: Any) -> Any:
+        if isinstance(value, Decimal):
+            if not value.is_finite():
+                raise ValueError(f"{value} is not a JSON number")
+            return _MARK + str(value) + _MARK
+        if isinstance(value, Mapping):
+            return dict(value)  # plain would merge names that become equal, which a node must reject.
+        converted = plain(value)
+        return super().default(value) if converted is value else converted
+
+
+_encode = _Encoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
 def dumps(value: object) -> str:
     """Return JSON as the client sends it. Raise TypeError or ValueError for what JSON can't express, such as NaN."""
     try:
-        return _encode(value)
+        return _encode(value).replace('"' + _MARK, "").replace(_MARK + '"', "")
     except TypeError:
-        # The standard encoder is much faster, but can't write a Decimal as a number.
-        if isinstance(value, Decimal):
-            if not value.is_finite():
-                raise ValueError(f"{value} is not a JSON number") from None
-            return str(value)
+        # The standard encoder rejects a name such as a UUID.
         if isinstance(value, Mapping):
             return "{" + ",".join(f"{_name(name)}:{dumps(item)}" for name, item in value.items()) + "}"
         if isinstance(value, (list, tuple)):
             return "[" + ",".join(map(dumps, value)) + "]"
-        return _encode(plain(value))
+        raise
 
 
 def _name(name: object) -> str:
     name = plain(name)
-    return _encode(name if isinstance(name, str) else _encode(name))
+    return _encode(name if isinstance(name, str) else json.dumps(name, allow_nan=False, separators=(",", ":")))
 
 
 def loads(text: bytes) -> Any:

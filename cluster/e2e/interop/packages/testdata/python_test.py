@@ -124,6 +124,15 @@ class Blocking(Customer, unittest.TestCase):
         with self.assertRaisesRegex(oncelog.Invalid, "time zone"):
             log.publish(self.name, {}, timestamp=datetime(2026, 3, 31))
 
+    def test_a_decimal_is_a_number_and_text_stays_text(self):
+        Price = enum.Enum("Price", dict(LOW=Decimal("0.10")))
+        key = uuid.UUID(int=1)
+        value = {"a": [Decimal("1.50"), Price.LOW, "1.50", '"'], "b": MappingProxyType({key: Decimal("-1E+3"), 2: MARCH})}
+        self.assertEqual(oncelog.dumps(value),
+                         f'{{"a":[1.50,0.10,"1.50","\\""],"b":{{"{key}":-1E+3,"2":"2026-03-31T23:59:00+00:00"}}}}')
+        self.assertRaises(ValueError, oncelog.dumps, [Decimal("NaN")])
+        self.assertRaises(TypeError, oncelog.dumps, {Decimal(1): 1})
+
     def test_values_of_other_libraries_are_billed(self):
         class Integer:
             def __index__(self):

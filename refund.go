@@ -3,6 +3,7 @@ package oncelog
 import (
 	"cmp"
 	"errors"
+	"slices"
 )
 
 // DefaultRefundTopic replaces an empty [Refund.To].
@@ -37,6 +38,42 @@ func (r *Refund) Validate() error {
 	f.add("/to", nameFault(to))
 	f.check(to != r.Topic, "/to", "is %.100q, like the original's topic; refunds need a topic of their own", to)
 	return f.err("refund")
+}
+
+// MaxBatchRefunds is the most keys that a [RefundBatch] can have.
+const MaxBatchRefunds = 1000
+
+// RefundBatch has several refunds, which differ only in their originals. They share one topic, because two refunds of
+// the same original to different topics would both seem to be the first.
+type RefundBatch struct {
+	// Keys identifies the originals. A key that isn't valid only fails its own refund.
+	Keys []Key
+	// To and DryRun are those of each [Refund].
+	To     string
+	DryRun bool
+}
+
+// At returns the refund of the original Keys[i].
+func (b *RefundBatch) At(i int) Refund { return Refund{Key: b.Keys[i], To: b.To, DryRun: b.DryRun} }
+
+// Validate returns a [*ValidationError] if To or the number of keys is wrong, or nil.
+func (b *RefundBatch) Validate() error {
+	var f faults
+	f.check(len(b.Keys) > 0 && len(b.Keys) <= MaxBatchRefunds, "/events", "must have from 1 to %d elements", MaxBatchRefunds)
+	f.add("/to", nameFault(cmp.Or(b.To, DefaultRefundTopic)))
+	return f.err("batch of refunds")
+}
+
+// RefundResult is the outcome of one refund in a [RefundBatch]: a receipt, or an error for which [ConcernsOneRefund] is true.
+type RefundResult struct {
+	Receipt RefundReceipt
+	Err     error
+}
+
+// ConcernsOneRefund reports whether a refund has failed because of its original, so that other refunds can still succeed.
+func ConcernsOneRefund(err error) bool {
+	own := []error{ErrInvalid, ErrNoCharge, ErrNegativeCharge, ErrNotFound, ErrTrimmed, ErrErased, ErrTooLarge}
+	return slices.ContainsFunc(own, func(kind error) bool { return errors.Is(err, kind) })
 }
 
 // RefundReceipt describes the event that refunds another one.

@@ -47,6 +47,7 @@ const (
 		POST DELETE /holds
 		POST /holds/batch
 		POST /refunds
+		POST /refunds/batch
 		GET /retention/keys
 		POST /v1/logs
 		POST PUT /_bulk

@@ -39,6 +39,7 @@ Meters, which keep totals ready and enforce an event's "limits"
   POST, DELETE /holds                   reserve an event's amount, or release it
   POST /holds/batch                     reserve for several events
   POST /refunds                         take back what an event has charged
+  POST /refunds/batch                   refund several events
 
 Logs from shippers
   POST /v1/logs                         OpenTelemetry's protocol

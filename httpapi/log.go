@@ -54,8 +54,9 @@ type Publisher interface {
 	// Continued returns the context for publishing more events of a request whose first events are stored. An overload
 	// doesn't turn them away, because their sender would have to start over.
 	Continued(ctx context.Context) context.Context
-	// RefundAs makes a valid refund. If mayRead returns an error for an affected meter, it fails with that error.
-	RefundAs(ctx context.Context, r oncelog.Refund, mayRead func(*oncelog.Meter) error) (oncelog.RefundReceipt, error)
+	// RefundAs returns a result for each refund of a valid batch. If mayRead returns an error for an affected meter, the
+	// batch fails with that error. After an [oncelog.ErrOutcomeUnknown], the results show the refunds that are known to be stored.
+	RefundAs(ctx context.Context, b oncelog.RefundBatch, mayRead func(*oncelog.Meter) error) ([]oncelog.RefundResult, error)
 }
 
 // Reader reads stored events.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -24,7 +25,7 @@ type recorder interface {
 
 // isPublication reports whether a request publishes events or places holds. rt is nil if the path has no route.
 func isPublication(r *http.Request, rt *route) bool {
-	if rt != nil && rt.path == refundsPath {
+	if rt != nil && strings.HasPrefix(rt.path, refundsPath) {
 		return false // A rejected refund loses no event, and dry runs are rejected all the time.
 	}
 	return isStrayShipment(r) || rt != nil && isWrite(r) && (rt.needs.right == access.Publish || rt.needs.signature)

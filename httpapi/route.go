@@ -94,6 +94,7 @@ func (s *Server) newRoutes() []route {
 		{"/publish", publish, methods{"POST": s.publish}},
 		{"/publish/batch", publish, methods{"POST": s.publishBatch}},
 		{refundsPath, publish, methods{"POST": s.refund}},
+		{refundsPath + "/batch", publish, methods{"POST": s.refundBatch}},
 		{"/events", read, methods{"GET": s.events}},
 		{"/events/{id}", read, methods{"GET": s.event}},
 		{"/aggregate", read, methods{"GET": s.timed(s.aggregate)}},

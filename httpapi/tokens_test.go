@@ -149,7 +149,8 @@ func TestPathsNeedARight(t *testing.T) {
 	needs := map[string]string{
 		"/": open, "/ui/{file}": open, "/openapi.json": open, "/livez": open, "/healthz": open, "/readyz": open, "/session": open, "/inbox/{name}": open,
 		"/publish": "publish", "/publish/batch": "publish", "/holds": "publish", "/holds/batch": "publish", "/refunds": "publish",
-		"/backup": "admin", "/backup/reports": "admin", "/export/reports": "read",
+		"/refunds/batch": "publish",
+		"/backup":        "admin", "/backup/reports": "admin", "/export/reports": "read",
 		"/events": "read", "/events/{id}": "read", "/aggregate": "read", "/topics": "read",
 		"/v1/logs": "publish", "/_bulk": "publish", "/elasticsearch": "publish", "/elasticsearch/{api}": "publish",
 		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",

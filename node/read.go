@@ -30,10 +30,14 @@ func (s service) Events(ctx context.Context, q oncelog.Query, c oncelog.Consiste
 // EventByKey returns the event with a topic and an event_id. The error is an [oncelog.ErrNotFound] if the log
 // has no such event, an [oncelog.ErrTrimmed] if retention removed it, or an [oncelog.ErrErased].
 func (s service) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
+	return s.eventByKey(ctx, key, oncelog.Linearizable)
+}
+
+func (s service) eventByKey(ctx context.Context, key oncelog.Key, c oncelog.Consistency) (oncelog.Record, error) {
 	if key.EventID == "" { // The query would select any event of the topic.
 		return oncelog.Record{}, oncelog.ErrNotFound
 	}
-	r, err := s.find(ctx, oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID})
+	r, err := s.find(ctx, oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID}, c)
 	if isGone(err) && s.isErasedKey(key) {
 		err = oncelog.ErrErased
 	}
@@ -47,9 +51,9 @@ func isGone(err error) bool {
 
 // find returns the event that q selects. If there is none, find repeats the query with
 // [oncelog.Query.Whole], which fails if retention removed the event.
-func (s service) find(ctx context.Context, q oncelog.Query) (oncelog.Record, error) {
+func (s service) find(ctx context.Context, q oncelog.Query, c oncelog.Consistency) (oncelog.Record, error) {
 	q.Limit = 1
-	for record, err := range s.Events(ctx, q, oncelog.Linearizable) {
+	for record, err := range s.Events(ctx, q, c) {
 		return record, err
 	}
 	q.Whole = 1

@@ -304,7 +304,7 @@ func TestARefundSaysWhyItFails(t *testing.T) {
 		_, err = c.n.asCluster().Propose(c.t.Context(), raftfsm.NewCreateMeter(counting))
 		require.NoError(c.t, err)
 		// A client would retry until the meter is ready.
-		refund := oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "r2"}}
+		refund := oncelog.RefundBatch{Keys: []oncelog.Key{{Topic: "usage", EventID: "r2"}}}
 		_, err = c.n.service().RefundAs(c.t.Context(), refund, func(*oncelog.Meter) error { return nil })
 		require.ErrorIs(c.t, err, oncelog.ErrNotReady)
 	})
@@ -367,6 +367,12 @@ func TestARefundRevealsNothingToATokenThatMayNotRead(t *testing.T) {
 				for _, dryRun := range []bool{true, false} {
 					receipt, err := log.Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: id}, DryRun: dryRun})
 					responses[fmt.Sprint(receipt.Amounts, receipt.Warnings, err)] = true
+					results, err := log.RefundBatch(t.Context(), oncelog.RefundBatch{Keys: []oncelog.Key{{Topic: "usage", EventID: id}}, DryRun: dryRun})
+					result := oncelog.RefundResult{Err: err}
+					if err == nil {
+						result = results[0]
+					}
+					responses[fmt.Sprint(result.Receipt.Amounts, result.Receipt.Warnings, result.Err)] = true
 				}
 			}
 			return responses

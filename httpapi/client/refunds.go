@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -23,4 +24,29 @@ func (c *Client) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundRe
 		req.events = 1
 	}
 	return ask(ctx, c, req, wire.DecodeRefundReceipt)
+}
+
+// RefundBatch is like [Client.Refund] for several events, and much faster. It returns a result for each key, in the same order.
+// If it returns an error, repeat the batch: some refunds may be stored if that is an [oncelog.ErrOutcomeUnknown].
+//
+// If the node that it asks has version 0.13.0, the error is an [errors.ErrUnsupported]. Call Refund for each key then.
+func (c *Client) RefundBatch(ctx context.Context, b oncelog.RefundBatch) ([]oncelog.RefundResult, error) {
+	if err := b.Validate(); err != nil {
+		return nil, err
+	}
+	body, err := wire.AppendRefundBatch(nil, b)
+	if err != nil {
+		return nil, err
+	}
+	req := request{method: http.MethodPost, path: "/refunds/batch", body: body, isDryRun: b.DryRun, hasFallback: true}
+	if !b.DryRun {
+		req.events = len(b.Keys)
+	}
+	return ask(ctx, c, req, func(text []byte) ([]oncelog.RefundResult, error) {
+		results, err := wire.DecodeRefundResults(text)
+		if err == nil && len(results) != len(b.Keys) {
+			return nil, fmt.Errorf("%w: %d results for %d refunds", wire.ErrAnswer, len(results), len(b.Keys))
+		}
+		return results, err
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
 )
@@ -13,6 +14,18 @@ type refundDocument struct {
 	EventID string       `json:"event_id"`
 	To      string       `json:"to,omitempty"`
 	DryRun  bool         `json:"dry_run,omitzero"`
+}
+
+type refundBatchDocument struct {
+	Events []originalDocument `json:"events"`
+	To     string             `json:"to,omitempty"`
+	DryRun bool               `json:"dry_run,omitzero"`
+}
+
+type originalDocument struct {
+	Topic   requiredText `json:"topic"`
+	EventID string       `json:"event_id"`
+	strict
 }
 
 type refundReceiptDocument struct {
@@ -42,6 +55,69 @@ func (d *Decoder) Refund(text []byte) (r oncelog.Refund, err error) {
 		return r.Validate()
 	})
 	return r, err
+}
+
+// AppendRefundBatch appends the body of the request to refund several events.
+func AppendRefundBatch(dst []byte, b oncelog.RefundBatch) ([]byte, error) {
+	doc := refundBatchDocument{To: b.To, DryRun: b.DryRun}
+	for _, key := range b.Keys {
+		doc.Events = append(doc.Events, originalDocument{Topic: requiredText(key.Topic), EventID: key.EventID})
+	}
+	return appendDocument(dst, doc)
+}
+
+// RefundBatch decodes the text written by [AppendRefundBatch], as strictly as events.
+func (d *Decoder) RefundBatch(text []byte) (b oncelog.RefundBatch, err error) {
+	var doc struct {
+		refundBatchDocument
+		strict
+	}
+	err = d.request("batch of refunds", text, &doc, func() error {
+		b = oncelog.RefundBatch{To: doc.To, DryRun: doc.DryRun}
+		for _, e := range doc.Events {
+			b.Keys = append(b.Keys, oncelog.Key{Topic: string(e.Topic), EventID: e.EventID})
+		}
+		return b.Validate()
+	})
+	return b, err
+}
+
+// AppendRefundResults appends the response to a batch of refunds. Each result is the response that its refund would have
+// gotten alone: a receipt, or a problem document.
+func AppendRefundResults(dst []byte, results []oncelog.RefundResult) (_ []byte, err error) {
+	dst = append(dst, `{"results":[`...)
+	for i, r := range results {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		if r.Err != nil {
+			dst = AppendProblem(dst, new(ProblemOf(r.Err)))
+		} else if dst, err = AppendRefundReceipt(dst, r.Receipt); err != nil {
+			return nil, err
+		}
+	}
+	return append(dst, "]}"...), nil
+}
+
+// DecodeRefundResults decodes the text written by [AppendRefundResults]. The error of each result is a [*Problem].
+func DecodeRefundResults(text []byte) ([]oncelog.RefundResult, error) {
+	doc, err := decode[struct {
+		Results []jsontext.Value `json:"results"`
+	}](text)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]oncelog.RefundResult, len(doc.Results))
+	for i, result := range doc.Results {
+		// A problem's status is a number, so no problem is a valid receipt.
+		if results[i].Receipt, err = DecodeRefundReceipt(result); err == nil {
+			continue
+		}
+		if results[i].Err, err = DecodeProblem(result); err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
 }
 
 // AppendRefundReceipt appends the response to the request to refund an event.

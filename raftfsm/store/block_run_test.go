@@ -163,7 +163,9 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 	require.Equal(t, []uint64{1, s.LastID()}, finishTotal(t, scan, oncelog.Query{}).answer.ids)
 	require.Less(t, s.gen.blocks.Visits()-visits, int64(1000))
 
-	require.NoError(t, s.PayloadsAt(t.Context(), []uint64{between}, func(uint64, []byte) { t.Error("it was removed") }))
+	for r, err := range s.EventsAt(t.Context(), []uint64{between}) {
+		t.Errorf("the event was removed, but EventsAt yields %d, %v", r.ID, err)
+	}
 	erase(t, s, true, between)
 	require.NoError(t, s.purge(t.Context(), s.gen))
 	last, err := s.chainAfter(s.LastID())

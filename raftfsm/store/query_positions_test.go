@@ -9,7 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-func TestPayloadsAtReturnsTheLiveEvents(t *testing.T) {
+func TestEventsAtReturnsTheLiveEvents(t *testing.T) {
 	t.Parallel()
 	s := openIndexed(t, vfs.NewMem(), 0)
 	addUsage(t, s, 200, oneOfTen)
@@ -26,7 +26,10 @@ func TestPayloadsAtReturnsTheLiveEvents(t *testing.T) {
 				want[r.ID] = string(r.Payload)
 			}
 		}
-		require.NoError(t, s.PayloadsAt(t.Context(), odd, func(id uint64, payload []byte) { got[id] = string(payload) }))
+		for r, err := range s.EventsAt(t.Context(), odd) {
+			require.NoError(t, err)
+			got[r.ID] = string(r.Payload)
+		}
 		require.Equal(t, want, got)
 	}
 	compare()

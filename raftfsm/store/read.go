@@ -71,10 +71,10 @@ func (s *Store) Read(
 	return s.reads.Read(ctx, q, isOver, visit)
 }
 
-// PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
-// were removed or erased, or aren't stored yet. It reads each block once, and the caller may keep the payloads.
-func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
-	return s.reads.PayloadsAt(ctx, ids, visit)
+// EventsAt returns the event at each of some ascending positions. It leaves out events that were removed or erased, or
+// aren't stored yet. It reads each block once, and the caller may keep the records. Errors are those of [Store.Events].
+func (s *Store) EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Record, error] {
+	return s.reads.EventsAt(ctx, ids)
 }
 
 // NewParallelScan prepares a scan. It ignores q's Search, Order, From and Limit. The caller must also check

@@ -8,6 +8,7 @@ package conflicts
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -25,7 +26,7 @@ const maxTopics = 10
 // Store has this node's copy of the log.
 type Store interface {
 	LastID() uint64
-	PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error
+	EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Record, error]
 }
 
 // Reviewer reviews the conflicts of the events that one node has received. It's safe for concurrent use.
@@ -72,11 +73,15 @@ func (r *Reviewer) compare(ctx context.Context, retries map[uint64][]retry) erro
 			return err
 		}
 	}
-	return r.Store.PayloadsAt(ctx, ids, func(id uint64, stored []byte) {
-		for _, again := range retries[id] {
-			again.outcome.Conflict = !sameValue(again.payload, stored)
+	for stored, err := range r.Store.EventsAt(ctx, ids) {
+		if err != nil {
+			return err
 		}
-	})
+		for _, again := range retries[stored.ID] {
+			again.outcome.Conflict = !sameValue(again.payload, stored.Payload)
+		}
+	}
+	return nil
 }
 
 // Report remembers and logs the conflicts among the outcomes of records. It never mentions an event_id or a

@@ -3,6 +3,7 @@ package conflicts
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"strconv"
 	"testing"
@@ -19,13 +20,14 @@ type payloads []string
 
 func (p *payloads) LastID() uint64 { return uint64(len(*p)) }
 
-func (p *payloads) PayloadsAt(_ context.Context, ids []uint64, visit func(uint64, []byte)) error {
-	for _, id := range ids {
-		if id <= p.LastID() {
-			visit(id, []byte((*p)[id-1]))
+func (p *payloads) EventsAt(_ context.Context, ids []uint64) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		for _, id := range ids {
+			if id > p.LastID() || !yield(oncelog.Record{ID: id, Event: oncelog.Event{Payload: []byte((*p)[id-1])}}, nil) {
+				return
+			}
 		}
 	}
-	return nil
 }
 
 func TestANodeThatIsBehindCatchesUpBeforeItCompares(t *testing.T) {

@@ -1,31 +1,35 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// PayloadsAt calls visit with the payloads of the live events at some ascending positions.
-func (l *Log) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
-	for len(ids) > 0 && ids[0] <= l.store.LastID() {
-		if err := context.Cause(ctx); err != nil {
-			return err
+// EventsAt yields the live events at some ascending positions.
+func (l *Log) EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		for left := ids; len(left) > 0 && left[0] <= l.store.LastID(); {
+			found, last, err := l.liveInFirstBlock(left)
+			if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+				yield(oncelog.Record{}, err)
+				return
+			}
+			for i := range found {
+				if !yield(found[i].Event(), nil) {
+					return
+				}
+			}
+			done, _ := slices.BinarySearch(left, last+1)
+			left = left[done:]
 		}
-		found, last, err := l.liveInFirstBlock(ids)
-		if err != nil {
-			return err
-		}
-		for _, f := range found {
-			visit(f.ID, f.Record.Payload())
-		}
-		done, _ := slices.BinarySearch(ids, last+1)
-		ids = ids[done:]
 	}
-	return nil
 }
 
 // liveInFirstBlock copies the live events among ids from the block with the first id. It covers the ids up to last.

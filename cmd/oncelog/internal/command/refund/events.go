@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -42,8 +41,12 @@ const (
 	failed
 )
 
-// concurrency is how many requests are in progress, so that many refunds share one sync.
-const concurrency = 64
+const (
+	// batchSize is small enough for a node to read the charges from a slow disk within its timeout.
+	batchSize = 100
+	// concurrency is how many batches are in progress, and how many requests replace a batch.
+	concurrency = 8
+)
 
 // askAll refunds events, or makes their dry runs. It stops at an error that isn't about one event.
 func (o *command) askAll(ctx context.Context, events []*event, dryRun bool) error {
@@ -51,57 +54,87 @@ func (o *command) askAll(ctx context.Context, events []*event, dryRun bool) erro
 	if dryRun {
 		step = "checking the events"
 	}
+	var charges []*event
+	for _, e := range events {
+		if e.Topic == o.to {
+			e.state = negative
+			continue
+		}
+		charges = append(charges, e)
+	}
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(concurrency)
-	for i, e := range events {
+	for i := 0; i < len(charges); i += batchSize {
 		if ctx.Err() != nil {
 			return cmp.Or(asking.Wait(), context.Cause(ctx))
 		}
-		report(step, uint64(i), uint64(len(events)))
-		asking.Go(func() error { return o.ask(ctx, e, dryRun) })
+		report(step, uint64(i), uint64(len(charges)))
+		asking.Go(func() error { return o.askBatch(ctx, charges[i:min(i+batchSize, len(charges))], dryRun) })
 	}
 	return asking.Wait()
 }
 
-// ownErrors has the errors that only concern one event.
-var ownErrors = []error{
-	oncelog.ErrInvalid, oncelog.ErrNoCharge, oncelog.ErrNegativeCharge, oncelog.ErrNotFound, oncelog.ErrTrimmed,
-	oncelog.ErrErased, oncelog.ErrTooLarge,
+// askBatch sends one batch, and sets the states of its events.
+func (o *command) askBatch(ctx context.Context, events []*event, dryRun bool) error {
+	batch := oncelog.RefundBatch{To: o.namedTo, DryRun: dryRun}
+	for _, e := range events {
+		batch.Keys = append(batch.Keys, e.Key)
+	}
+	results, err := send(ctx, o, o.log.RefundBatch, batch)
+	// A node of the last release has no batches. And only single requests show which events an error concerns.
+	if errors.Is(err, errors.ErrUnsupported) || oncelog.ConcernsOneRefund(err) {
+		return o.askEach(ctx, events, batch)
+	}
+	if err != nil {
+		return fmt.Errorf("event %d: %w", events[0].id, err)
+	}
+	for i, e := range events {
+		if err := o.setState(e, results[i].Receipt, results[i].Err, dryRun); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func isOwnError(err error) bool {
-	return slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) })
+// askEach is askBatch with a request for each event.
+func (o *command) askEach(ctx context.Context, events []*event, batch oncelog.RefundBatch) error {
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(concurrency)
+	for i, e := range events {
+		asking.Go(func() error {
+			receipt, err := send(ctx, o, o.log.Refund, batch.At(i))
+			return o.setState(e, receipt, err, batch.DryRun)
+		})
+	}
+	return asking.Wait()
 }
 
 // send repeats a request for as long as it only has to wait for its turn. With a token's rate, that can take longer than
 // the client's timeout, because the requests compete with each other.
-func (o *command) send(ctx context.Context, r oncelog.Refund) (oncelog.RefundReceipt, error) {
+func send[Request, Response any](
+	ctx context.Context, o *command, call func(context.Context, Request) (Response, error), r Request,
+) (Response, error) {
 	for {
 		before := o.responses.Load()
-		receipt, err := o.log.Refund(ctx, r)
+		response, err := call(ctx, r)
 		switch {
 		case ctx.Err() != nil:
-			return receipt, err
-		case !client.Retryable(err):
+			return response, err
+		case errors.Is(err, errors.ErrUnsupported), !client.Retryable(err):
 			o.responses.Add(1)
-			return receipt, err
+			return response, err
 		case errors.Is(err, oncelog.ErrQueueFull):
 			o.responses.Add(1)
 		case o.responses.Load() == before:
-			return receipt, err
+			return response, err
 		default:
 			// Other requests get responses, so the timeout has only cut off the last of many attempts.
 		}
 	}
 }
 
-// ask sends one request, and sets the event's state.
-func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
-	if e.Topic == o.to {
-		e.state = negative
-		return nil
-	}
-	receipt, err := o.send(ctx, oncelog.Refund{Key: e.Key, To: o.namedTo, DryRun: dryRun})
+// setState records what a node has said about an event. It returns an error that isn't about this event.
+func (o *command) setState(e *event, receipt oncelog.RefundReceipt, err error, dryRun bool) error {
 	e.refundID = receipt.ID
 	e.amounts = oncelog.MeterTotals{}
 	isNegative := errors.Is(err, oncelog.ErrNegativeCharge)
@@ -117,7 +150,7 @@ func (o *command) ask(ctx context.Context, e *event, dryRun bool) error {
 		e.state = negative
 	case dryRun && errors.Is(err, oncelog.ErrNoCharge):
 		e.state = free
-	case isOwnError(err):
+	case oncelog.ConcernsOneRefund(err):
 		e.state = failed
 		e.reason = err.Error()
 	case err != nil:

@@ -72,8 +72,8 @@ func (o *command) findRefunded(ctx context.Context) (events []*event, _ error) {
 			continue
 		}
 		key := oncelog.Key{Topic: topic, EventID: o.Query.EventID}
-		switch receipt, err := o.send(ctx, oncelog.Refund{Key: key, To: o.to, DryRun: true}); {
-		case errors.Is(err, oncelog.ErrTrimmed), errors.Is(err, oncelog.ErrErased), err != nil && !isOwnError(err):
+		switch receipt, err := send(ctx, o, o.log.Refund, oncelog.Refund{Key: key, To: o.to, DryRun: true}); {
+		case errors.Is(err, oncelog.ErrTrimmed), errors.Is(err, oncelog.ErrErased), err != nil && !oncelog.ConcernsOneRefund(err):
 			return nil, fmt.Errorf("%s: %w", missing, err)
 		case len(receipt.Warnings) > 0:
 			return nil, fmt.Errorf("%s; it may already be refunded, but %s", missing, receipt.Warnings[0])

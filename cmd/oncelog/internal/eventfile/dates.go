@@ -30,10 +30,11 @@ var orderNames = map[DateOrder]string{DayFirst: "the day first", MonthFirst: "th
 type evidence map[DateOrder]string
 
 func (e evidence) add(d localDate) {
-	switch day, month := d.fits(DayFirst), d.fits(MonthFirst); {
-	case day && !month && e[DayFirst] == "":
+	// Parsing takes long, so it comes last.
+	switch {
+	case e[DayFirst] == "" && d.first > 12 && d.fits(DayFirst):
 		e[DayFirst] = d.text
-	case month && !day && e[MonthFirst] == "":
+	case e[MonthFirst] == "" && d.second > 12 && d.fits(MonthFirst):
 		e[MonthFirst] = d.text
 	}
 }

@@ -1,12 +1,14 @@
 package eventfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -106,18 +108,37 @@ func (f *Field) of(payload jsontext.Value) (text string, isNumber bool, err erro
 	}
 }
 
-// memberOf returns a member of an object or an element of an array, or nil if there is none.
+// decoders saves a new decoder's allocations, which would cost more than finding a member.
+var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
+// memberOf returns a member of a valid object or an element of a valid array, or nil if there is none.
 func memberOf(value jsontext.Value, name string) jsontext.Value {
-	var members map[string]jsontext.Value
-	if err := json.Unmarshal(value, &members); err == nil {
-		return members[name]
+	if value.Kind() == jsontext.KindBeginArray {
+		return elementOf(value, name)
 	}
-	var elements []jsontext.Value
-	if err := json.Unmarshal(value, &elements); err != nil {
+	d := decoders.Get().(*jsontext.Decoder)
+	defer decoders.Put(d)
+	d.Reset(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true)) // There are none to look for.
+	if first, err := d.ReadToken(); err != nil || first.Kind() != jsontext.KindBeginObject {
 		return nil
 	}
-	i, err := strconv.Atoi(name)
-	if err != nil || i < 0 || i >= len(elements) {
+	unquoted := make([]byte, 0, 64)
+	for d.PeekKind() == jsontext.KindString {
+		// The object is valid, so there are no errors.
+		quoted, _ := d.ReadValue()
+		unquoted, _ = jsontext.AppendUnquote(unquoted[:0], quoted)
+		member, _ := d.ReadValue()
+		if string(unquoted) == name {
+			return slices.Clone(member)
+		}
+	}
+	return nil
+}
+
+func elementOf(array jsontext.Value, index string) jsontext.Value {
+	var elements []jsontext.Value
+	i, err := strconv.Atoi(index)
+	if err != nil || json.Unmarshal(array, &elements) != nil || i < 0 || i >= len(elements) {
 		return nil
 	}
 	return elements[i]

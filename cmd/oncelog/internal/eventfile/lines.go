@@ -95,7 +95,11 @@ func (r *lineReader) checkStart(line []byte) error {
 	}
 	r.begun = true
 	// An object with an id of its own is an event, whatever it contains.
-	if id, _ := r.id(line); id == "" && isWrapper(r.text.held) {
+	id := ""
+	if jsontext.Value(line).IsValid() {
+		id, _ = r.id(line)
+	}
+	if id == "" && isWrapper(r.text.held) {
 		r.findings.doubt("wrapper", "%v", errWrapper)
 	}
 	return r.options.checkFirstLine(line)

@@ -73,7 +73,8 @@ func (d localDate) iso(order DateOrder) string {
 	if order == MonthFirst && !d.isClear {
 		day, month = month, day
 	}
-	if short, err := time.Parse("06", d.year); err == nil {
+	if len(d.year) == 2 {
+		short, _ := time.Parse("06", d.year) // It has only digits.
 		d.year = short.Format("2006")
 	}
 	return fmt.Sprintf("%s-%02d-%02d%s%s", d.year, month, day, d.clock, d.zone)

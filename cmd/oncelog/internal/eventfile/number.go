@@ -44,6 +44,9 @@ func numberForm(mark, other string) *regexp.Regexp {
 
 // read returns a cell as a JSON number with all its digits, or "" if it isn't a number with this mark.
 func (m DecimalMark) read(cell string) string {
+	if m.isNormal(cell) {
+		return cell
+	}
 	parts := numberForms[m].FindStringSubmatch(strings.TrimSpace(cell))
 	if parts == nil || parts[2]+parts[3] == "" || strings.ContainsRune(parts[2], rune(m)) {
 		return ""
@@ -61,6 +64,17 @@ func (m DecimalMark) read(cell string) string {
 	}
 	return number + exponent
 }
+
+// isNormal is a quick test for the usual cells, such as 7 or 0.25, which are their own JSON number.
+func (m DecimalMark) isNormal(cell string) bool {
+	whole, fraction, hasPoint := strings.Cut(strings.TrimPrefix(cell, "-"), ".")
+	if hasPoint && (m != DecimalPoint || !isDigits(fraction)) {
+		return false
+	}
+	return isDigits(whole) && (whole[0] != '0' || whole == "0")
+}
+
+func isDigits(text string) bool { return text != "" && !strings.ContainsFunc(text, isNotDigit) }
 
 // These forms match an amount such as - $20.00 or 12,50 €.
 var (
@@ -90,6 +104,9 @@ func isNotDigit(r rune) bool { return r < '0' || r > '9' }
 // parse returns the JSON number in a cell of a column of numbers. pointMayGroup is set if the file may
 // come from a country that writes 1200 as 1.200.
 func (m DecimalMark) parse(cell string, pointMayGroup bool) (string, error) {
+	if m != DecimalComma && !pointMayGroup && DecimalPoint.isNormal(cell) {
+		return cell, nil
+	}
 	point, comma := DecimalPoint.read(cell), DecimalComma.read(cell)
 	number, other := point, DecimalComma
 	if m == DecimalComma {

@@ -104,6 +104,8 @@ func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
 	return at, err
 }
 
+var withEscapedSlashes = strings.NewReplacer("~", "~0", "/", "~1").Replace
+
 // id returns the event_id of a payload. Several parts are joined with slashes, so a slash within a
 // part is escaped as in a JSON pointer: otherwise, two payloads could get the same id.
 func (p *Payloads) id(payload []byte) (string, error) {
@@ -118,7 +120,7 @@ func (p *Payloads) id(payload []byte) (string, error) {
 		}
 		parts[i] = value
 		if len(p.IDs) > 1 {
-			parts[i] = strings.NewReplacer("~", "~0", "/", "~1").Replace(value)
+			parts[i] = withEscapedSlashes(value)
 		}
 	}
 	return strings.Join(parts, "/"), nil

@@ -59,17 +59,23 @@ func (r *rowReader) read() ([]string, error) {
 	}
 	endings := r.endings
 	for i, field := range fields {
-		parts := strings.Split(field, "\n")
-		for j := range len(parts) - 1 {
-			parts[j] += endings[0]
-			endings = endings[1:]
+		if strings.Contains(field, "\n") {
+			fields[i], endings = withEndings(field, endings)
 		}
-		fields[i] = strings.Join(parts, "")
 		if r.trims {
 			fields[i] = strings.TrimSpace(fields[i])
 		}
 	}
 	return fields, err
+}
+
+// withEndings replaces each LF in a field with the next of some line endings, and also returns the unused ones.
+func withEndings(field string, endings []string) (_ string, unused []string) {
+	lines := strings.Split(field, "\n")
+	for i := range len(lines) - 1 {
+		lines[i] += endings[i]
+	}
+	return strings.Join(lines, ""), endings[len(lines)-1:]
 }
 
 // Read implements [io.Reader] for the parser, which only asks for a row's next line while a quote is open.

@@ -28,6 +28,8 @@ type table struct {
 	// chain and trends are set at the first row of a table without ids.
 	chain  *rowChain
 	trends *trends
+	// scratch has the last payload, of which the event has a copy.
+	scratch []byte
 }
 
 func newTable(p *Payloads, found *findings) *table {
@@ -157,8 +159,9 @@ func (t *table) doubtOrder() {
 	}
 }
 
+// payloadOf returns a payload that is valid until the next call.
 func (t *table) payloadOf(r row) (payload []byte, err error) {
-	payload = []byte("{")
+	payload = append(t.scratch[:0], '{')
 	for i, cell := range r.fields {
 		column := r.columns[i]
 		isTyped := includes(t.Numbers, column) || includes(t.Booleans, column)
@@ -174,7 +177,8 @@ func (t *table) payloadOf(r row) (payload []byte, err error) {
 			return nil, fmt.Errorf("%s %.40q %w", column, cell, err)
 		}
 	}
-	return append(payload, '}'), nil
+	t.scratch = append(payload, '}')
+	return t.scratch, nil
 }
 
 // pointMayGroup reports whether a table may come from a country that writes 1200 as 1.200. Spreadsheets separate fields

@@ -341,11 +341,6 @@ copy: ## copy a store of MIB (1000) to a new node: with faults, next to the last
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"
 	cd loadgen/compare && go run . $(COMPARE)
 
-.PHONY: slow
-slow: build ## what one slow machine costs, next to EARLIER_PROGRAM and JetStream; as root on Linux; SLOW="--faults loss"
-	go build -C loadgen/compare -o $(CURDIR)/bin/ ./slow github.com/nats-io/nats-server/v2
-	@exec bin/slow $(SLOW)
-
 # The profile must have no paths of this machine. -trimpath keeps them out of the names of source files. When
 # pprof is given a program, it records that name in place of each profiled program's absolute path.
 PROFILE_BENCHMARK = go test -trimpath -run '^$$' -o bin/profiles/$(1).test -cpuprofile bin/profiles/$(1).pprof

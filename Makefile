@@ -146,7 +146,7 @@ test-short: ## the quick tests of the parts: those that start no nodes and compu
 test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
-test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays|TestSustainedLoadIsMeasured
+test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays
 test-long: ## the long tests
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
 		-skip '^($(ALONE))$$' ./cluster/e2e/scenarios ./cluster/e2e/page ./cluster/e2e/interop/packages ./cmd/oncelog/internal/acceptance ./node \

@@ -44,8 +44,7 @@ type Options struct {
 	// Delay is how long everything that one node sends to another takes to arrive. Clients aren't
 	// delayed.
 	Delay time.Duration
-	// Only lists the names of the cases to measure. If it's empty, Run measures all of [Cases]
-	// except the long ones.
+	// Only lists the names of the cases to measure. If it's empty, Run measures all of [Cases].
 	Only []string
 	// ProfileDir, if set, is a directory for CPU profiles. They are taken in an extra round that
 	// isn't measured.
@@ -93,7 +92,7 @@ func (o Options) possible() []Case {
 // cases returns the cases to measure, in the order of [Cases].
 func (o Options) cases() []Case {
 	return slices.DeleteFunc(o.possible(), func(c Case) bool {
-		return !slices.Contains(o.Only, c.Name) && (c.ByName || len(o.Only) > 0)
+		return len(o.Only) > 0 && !slices.Contains(o.Only, c.Name)
 	})
 }
 

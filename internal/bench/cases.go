@@ -20,8 +20,6 @@ type Case struct {
 	About string `json:"about"`
 	// Unit is what PerSecond counts: events or reads.
 	Unit string `json:"unit"`
-	// ByName is true for a case that takes long. Run only measures it if Options.Only names it.
-	ByName bool `json:"-"`
 
 	audience audience
 	run      func(context.Context, *trial) (measured, error)
@@ -58,7 +56,7 @@ const (
 
 // Cases returns all cases, in the order in which Run measures them.
 func Cases() []Case {
-	return slices.Concat(publishingCases(), readingCases(), namedCases(), []Case{setupCase()})
+	return slices.Concat(publishingCases(), readingCases(), []Case{setupCase()})
 }
 
 func publishingCases() []Case {
@@ -133,26 +131,6 @@ func readingCases() []Case {
 	}
 }
 
-// namedCases returns the cases that only run if they are named.
-func namedCases() []Case {
-	return []Case{
-		// The comparison of these two shows what an overload costs.
-		{
-			Name: "sustained", About: "like batch, but 20 times as long; needs --only",
-			Unit: unitEvents, audience: askAll, ByName: true, run: sustaining(batches),
-		},
-		{
-			Name: "overload", About: "the same with 400 requests, which overloads the nodes",
-			Unit: unitEvents, audience: askAll, ByName: true, run: overloading,
-		},
-		{
-			Name:  "live",
-			About: "delay of 1,000 live streams at 5,000 events/s; needs --only",
-			Unit:  unitEvents, audience: askAll, ByName: true, run: live,
-		},
-	}
-}
-
 const setupName = "setup"
 
 func isSetup(c Case) bool { return c.Name == setupName }
@@ -186,8 +164,7 @@ func warmUp() []Case {
 
 // measured is the result of one run of a case, as the load generator saw it.
 type measured struct {
-	// Round has no LogEvents and no use of CPU and memory yet. Its PerSecond may be 0, for Count
-	// divided by Seconds.
+	// Round has no LogEvents, no PerSecond, and no use of CPU and memory yet.
 	Round
 	// published are the events that the log must have received. resentEvents is the number of
 	// events in retries.

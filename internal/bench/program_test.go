@@ -13,29 +13,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
-// The case "sustained" measures the middle of its load. The case "overload" fails if its events are too
-// few for an overload.
-func TestSustainedLoadIsMeasured(t *testing.T) {
-	t.Parallel()
-	o := DefaultOptions()
-	o.Binary, o.Dir = nodetest.Program(t), t.TempDir()
-	o.Nodes, o.Events, o.Rounds, o.Only = 1, MinEvents, 1, []string{"sustained"}
-	report, err := Run(t.Context(), o)
-	require.NoError(t, err)
-	require.Len(t, report.Cases, 1)
-	round := report.Cases[0].Rounds[0]
-	require.Equal(t, int64(sustainedTimes*MinEvents), round.Count)
-	require.Positive(t, round.PerSecond)
-	require.NotEqual(t, float64(round.Count)/round.Seconds, round.PerSecond, "the start and the end of the load do not count")
-
-	o.Only = []string{"overload"}
-	_, err = Run(t.Context(), o)
-	require.ErrorIs(t, err, errIncomplete)
-	require.ErrorContains(t, err, "overload, round 1: the case is incomplete: 400 concurrent requests caused no overload")
-}
-
-// This test only runs one case. TestBench of cmd/oncelog/internal/acceptance runs all cases
-// except the long ones.
+// This test only runs one case. TestBench of cmd/oncelog/internal/acceptance runs all cases.
 func TestProfilesAreTaken(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()

@@ -58,11 +58,9 @@ type Result struct {
 	NodesCPU *Spread `json:"nodes_cpu_us,omitempty"`
 	LoadCPU  *Spread `json:"load_cpu_us,omitempty"`
 	// MostRSS and MostAnon are the largest RSSBytes and AnonBytes of any [NodeUse].
-	MostRSS  uint64 `json:"most_rss_bytes,omitempty"`
-	MostAnon uint64 `json:"most_anon_bytes,omitempty"`
-	// ReadersMiB is ReadersBytes of [Round] in MiB, or nil for cases without live readers.
-	ReadersMiB *Spread `json:"readers_mib,omitempty"`
-	Rounds     []Round `json:"rounds"`
+	MostRSS  uint64  `json:"most_rss_bytes,omitempty"`
+	MostAnon uint64  `json:"most_anon_bytes,omitempty"`
+	Rounds   []Round `json:"rounds"`
 }
 
 // Round is the measurement of a case in one round.
@@ -72,16 +70,13 @@ type Round struct {
 	// Count is the number of events or reads.
 	Count   int64   `json:"count"`
 	Seconds float64 `json:"seconds"`
-	// PerSecond is Count divided by Seconds. The cases "sustained" and "overload" exclude the start
-	// and the end of their load.
+	// PerSecond is Count divided by Seconds.
 	PerSecond float64          `json:"per_second"`
 	Latency   *loadgen.Latency `json:"latency_ms,omitempty"`
 	// Resent counts retried requests.
 	Resent int64 `json:"resent"`
 	// Refused counts the responses that a node's queue was full.
 	Refused int64 `json:"refused,omitempty"`
-	// ReadersBytes is how much more memory a node used with the live readers of the case "live".
-	ReadersBytes int64 `json:"readers_bytes,omitempty"`
 	// NodesCPU is the CPU time per event or read, in microseconds, of all nodes together. LoadCPU
 	// is that of the load generator. Other programs on the machine disturb these numbers less than
 	// all others.
@@ -151,9 +146,6 @@ func (r *Result) summarize() {
 	if r.Rounds[0].Nodes != nil {
 		r.NodesCPU = over(func(b Round) float64 { return b.NodesCPU })
 		r.LoadCPU = over(func(b Round) float64 { return b.LoadCPU })
-	}
-	if r.Rounds[0].ReadersBytes != 0 {
-		r.ReadersMiB = over(func(b Round) float64 { return float64(b.ReadersBytes) / (1 << 20) })
 	}
 	for _, round := range r.Rounds {
 		for _, n := range round.Nodes {

@@ -83,13 +83,13 @@ func TestTheTablesOfAllCasesFitEightyColumns(t *testing.T) {
 	wide := report.Cases[0]
 	wide.PerSecond = Spread{Median: 950_000, Least: 900_000, Greatest: 1_000_000}
 	seconds := &Spread{Median: 9999}
-	wide.P50, wide.P99, wide.P999, wide.ReadersMiB = seconds, seconds, seconds, &Spread{Median: 100}
+	wide.P50, wide.P99, wide.P999 = seconds, seconds, seconds
 	for _, wide.Case = range Cases() {
 		report.Cases = append(report.Cases, wide)
 	}
 	var text bytes.Buffer
 	report.WriteTable(&text)
-	require.Contains(t, text.String(), "readers MiB")
+	require.Contains(t, text.String(), "anon MiB")
 	for line := range strings.SplitSeq(text.String(), "\n") {
 		require.LessOrEqual(t, utf8.RuneCountInString(line), 80, line)
 	}

@@ -14,8 +14,8 @@ import (
 func (r Report) WriteTable(w io.Writer) {
 	r.writeCases(w, Result.speedRow, "per second", "least..greatest", "p50 ms", "p99 ms", "p99.9 ms")
 	if slices.ContainsFunc(r.Cases, func(c Result) bool { return c.NodesCPU != nil }) {
-		r.writeCases(w, Result.useRow, "nodes µs", "load µs", "RSS MiB", "anon MiB", "readers MiB")
-		_, _ = fmt.Fprint(w, r.useLegend())
+		r.writeCases(w, Result.useRow, "nodes µs", "load µs", "RSS MiB", "anon MiB")
+		_, _ = fmt.Fprint(w, useLegend)
 	}
 	_, _ = fmt.Fprint(w, r.runLegend())
 }
@@ -54,7 +54,7 @@ func (r Result) speedRow() table.Row {
 func (r Result) useRow() table.Row {
 	return table.Row{
 		median(r.NodesCPU, "%.1f"), median(r.LoadCPU, "%.1f"),
-		fmt.Sprint(r.MostRSS >> 20), fmt.Sprint(r.MostAnon >> 20), median(r.ReadersMiB, "%.0f"),
+		fmt.Sprint(r.MostRSS >> 20), fmt.Sprint(r.MostAnon >> 20),
 	}
 }
 
@@ -67,15 +67,9 @@ func median(s *Spread, format string) string {
 }
 
 // useLegend explains the columns of CPU time and memory.
-func (r Report) useLegend() string {
-	s := `µs is the CPU time per event or read, of all nodes and of the load generator.
+const useLegend = `µs is the CPU time per event or read, of all nodes and of the load generator.
 RSS is the most memory that a node used, and anon is that without mapped files.
 `
-	if slices.ContainsFunc(r.Cases, func(c Result) bool { return c.ReadersMiB != nil }) {
-		s += "Readers is how much more memory a node used with the live readers.\n"
-	}
-	return s
-}
 
 // runLegend describes the rounds, the log and the machine.
 func (r Report) runLegend() string {

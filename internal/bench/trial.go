@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,11 +71,6 @@ func (b *benchmark) attempt(ctx context.Context, c Case) (Round, error) {
 	if err != nil {
 		return Round{}, err
 	}
-	if c.ByName {
-		if err := b.settle(ctx); err != nil {
-			return Round{}, err
-		}
-	}
 	before, err := b.use()
 	if err != nil {
 		return Round{}, err
@@ -98,7 +92,7 @@ func (b *benchmark) attempt(ctx context.Context, c Case) (Round, error) {
 	}
 	r := m.Round
 	r.LogEvents = t.before.Unique
-	r.PerSecond = cmp.Or(r.PerSecond, float64(r.Count)/r.Seconds)
+	r.PerSecond = float64(r.Count) / r.Seconds
 	r.addUse(t.leader.Name(), before, after)
 	return r, nil
 }
@@ -140,7 +134,7 @@ func (b *benchmark) clientOf(targets []string) (*client.Client, error) {
 	if c, ok := b.clients[key]; ok {
 		return c, nil
 	}
-	c, err := client.New(targets, client.WithConcurrency(crowd), client.WithoutJoining())
+	c, err := client.New(targets, client.WithConcurrency(connections), client.WithoutJoining())
 	if err != nil {
 		return nil, err
 	}
@@ -169,40 +163,6 @@ func (t *trial) check(m measured, stats []oncelog.Stats) error {
 		return fmt.Errorf("%w: the log has taken in %d events, %d of them new; "+
 			"sent were %d, %d of them new, and %d again",
 			errIncomplete, received, unique, m.published.Events, m.published.Unique(), m.resentEvents)
-	}
-	return nil
-}
-
-// settle waits until the nodes are almost idle, for at most a minute, so that one case's
-// compactions don't slow down the next case.
-func (b *benchmark) settle(ctx context.Context) error {
-	const (
-		interval = 500 * time.Millisecond
-		quiet    = interval / 10
-		most     = time.Minute
-	)
-	before, err := b.use()
-	for range most / interval {
-		if err != nil || before == nil {
-			return err
-		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		var after map[string]processUse
-		if after, err = b.use(); err != nil {
-			return err
-		}
-		var spent time.Duration
-		for name, u := range after {
-			spent += u.cpu - before[name].cpu
-		}
-		if spent < quiet {
-			return nil
-		}
-		before = after
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -46,9 +45,7 @@ func TestBadOptions(t *testing.T) {
 func TestCasesAreChosen(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()
-	require.Equal(t, caseNames(Cases()), strings.Replace(caseNames(o.cases()), "setup", "sustained, overload, live, setup", 1))
-	o.Only = []string{"overload", "batch"}
-	require.Equal(t, "batch, overload", caseNames(o.cases()))
+	require.Equal(t, caseNames(Cases()), caseNames(o.cases()))
 	o.Only = []string{"scan", "single"}
 	require.Equal(t, "single, scan", caseNames(o.cases()), "their order is always the same")
 	o.Nodes, o.Only = 1, nil

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,8 +34,7 @@ func TestBench(t *testing.T) {
 	if report.Elections == 0 {
 		require.Equal(t, least, report.Log.EventsAfter)
 	}
-	usual := slices.DeleteFunc(bench.Cases(), func(c bench.Case) bool { return c.ByName })
-	require.Len(t, report.Cases, len(usual))
+	require.Len(t, report.Cases, len(bench.Cases()))
 	for _, c := range report.Cases {
 		require.Len(t, c.Rounds, 1, c.Name)
 		require.Positive(t, c.PerSecond.Median, c.Name)

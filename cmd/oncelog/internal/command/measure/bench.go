@@ -34,7 +34,6 @@ The cases:
 ` + benchCases(),
 		Example: `  oncelog bench --rounds 5 --output json
   oncelog bench --only batch,single --events 500000
-  oncelog bench --only sustained,overload
   oncelog bench --only single,batch --delay 15ms
   oncelog bench --only single --profile-dir /tmp/profiles`,
 		Args: cli.MaxArgs(0),
@@ -52,7 +51,7 @@ The cases:
 	flags.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the random events")
 	flagtype.DurationVar(flags, &o.Delay, "delay", 0,
 		"how long messages between nodes take, each way, as if the nodes were far apart")
-	flagtype.ListVar(flags, &o.Only, "only", "cases to run (default all except the long ones)")
+	flagtype.ListVar(flags, &o.Only, "only", "cases to run (default all)")
 	flags.StringVar(&o.Dir, "data-dir", "",
 		"directory for the nodes; existing data is kept (default a temporary directory, removed unless a case fails)")
 	flags.StringVar(&o.ProfileDir, "profile-dir", "",

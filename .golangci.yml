@@ -124,7 +124,6 @@ linters:
         clients:
           list-mode: lax
           files:
-            - "${config-path}/cmd/oncelog/import/*.go"
             - "${config-path}/cmd/oncelog/internal/**.go"
             - "!${config-path}/cmd/oncelog/internal/cli/*.go"
             - "!${config-path}/cmd/oncelog/internal/clitest/*.go"

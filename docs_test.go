@@ -39,7 +39,7 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 	t.Parallel()
 	documents, err := filepath.Glob("docs/*.md")
 	require.NoError(t, err)
-	documents = append(documents, "README.md", "CONTRIBUTING.md", "cmd/oncelog/import/README.md", "raftfsm/store/README.md", "Makefile")
+	documents = append(documents, "README.md", "CONTRIBUTING.md", "raftfsm/store/README.md", "Makefile")
 	tests := namesOfTests(t)
 	for _, document := range documents {
 		text, err := os.ReadFile(document)

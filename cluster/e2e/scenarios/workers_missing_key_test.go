@@ -2,7 +2,6 @@ package scenarios
 
 import (
 	"encoding/json"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -16,26 +15,19 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// A node's search for the selected events times out after a second. On virtual time, a busy machine can't cause that.
-func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
+func TestAConsumerWithConditionsIsOnlyWarnedOfAMisspelledKey(t *testing.T) {
 	inBubble(t, cluster.Options{Nodes: 1}, func(t *testing.T, c *simulated.Cluster) {
 		log, err := c.Client()
 		require.NoError(t, err)
 		defer log.Close()
 		published := 0
-		store := func(count int, source, payload string) {
-			var events []oncelog.Event
-			for range count {
-				published++
-				e := rig.Event("payment", strconv.Itoa(published))
-				e.Source = source
-				e.Payload = json.RawMessage(payload)
-				events = append(events, e)
-			}
-			for batch := range slices.Chunk(events, 10_000) {
-				_, err := log.PublishBatch(t.Context(), batch)
-				require.NoError(t, err)
-			}
+		store := func(source, payload string) {
+			published++
+			e := rig.Event("payment", strconv.Itoa(published))
+			e.Source = source
+			e.Payload = json.RawMessage(payload)
+			_, err := log.Publish(t.Context(), e)
+			require.NoError(t, err)
 		}
 		warningOf := func(name string, s oncelog.ConsumerSettings) string { return missingKeyWarning(t, log, name, s) }
 		disputed := []string{"status=disputed"}
@@ -43,23 +35,19 @@ func TestTheWarningAboutAKeyOnlyLooksAtSelectedEvents(t *testing.T) {
 		bySource := oncelog.ConsumerSettings{Source: "bank", Key: "/payload/dispute"}
 		mistyped := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/disptue"}
 
-		store(1, "shop", `{"status":"paid","card":"c1"}`)
+		store("shop", `{"status":"paid","card":"c1"}`)
 		assert.Empty(t, warningOf("where", byWhere))
 		assert.Empty(t, warningOf("source", bySource))
 		assert.Contains(t, warningOf("early-typo", oncelog.ConsumerSettings{Where: disputed, Key: "/payload/crad"}), "did you mean")
 
-		store(1, "bank", `{"status":"disputed","dispute":"d1"}`)
+		store("bank", `{"status":"disputed","dispute":"d1"}`)
 		assert.Contains(t, warningOf("mistyped", mistyped), "did you mean")
-		assert.Contains(t, warningOf("mistyped", mistyped), "in a sample of the events that it selects")
 
-		store(1, "bank", `{"status":"disputed"}`)
+		store("bank", `{"status":"disputed"}`)
 		assert.Empty(t, warningOf("where", byWhere), "an earlier event has the key")
 		assert.Empty(t, warningOf("source", bySource), "an earlier event has the key")
 		assert.Contains(t, warningOf("mistyped", mistyped), "did you mean", "only an earlier event has the similar field")
-
-		store(100_001, "shop", `{"status":"paid"}`)
-		backlog := oncelog.ConsumerSettings{Where: disputed, Key: "/payload/tenant"}
-		assert.Contains(t, warningOf("backlog", backlog), "in a sample of the events that it selects")
+		assert.Contains(t, warningOf("all", oncelog.ConsumerSettings{Key: "/payload/tenant"}), "share one lane")
 	})
 }
 

@@ -109,7 +109,7 @@ func TestEveryTopicCanBeTyped(t *testing.T) {
 	}
 	require.Regexp(t, `^{"id":2,.*\n$`, good(t, "", "events", target, "--json", "--topic", `say "hi"`))
 	require.Equal(t, 2, strings.Count(good(t, "", "events", target, "--json", "--topic", "c,d"), "\n"), "two topics")
-	require.Equal(t, `oncelog: there is no topic "a"; for the topic "a,b", write --topic '"a,b"'`+"\n", do(t, "", "get", target, "a", "1").err)
+	require.Equal(t, `oncelog: topic "a": there is no such topic; did you mean "a,b"?`+"\n", do(t, "", "get", target, "a", "1").err)
 }
 
 func TestOneEventIsSingular(t *testing.T) {

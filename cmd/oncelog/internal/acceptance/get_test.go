@@ -53,10 +53,10 @@ $`, shown)
 		"get 7":          "there is no event 7; the newest is event 6",
 		"get order/7":    `there is no event "7" of the topic "order"`,
 		"get order/eu/7": `there is no event "7" of the topic "order/eu"`,
-		"get ordr/A1":    `there is no topic "ordr"; did you mean order?`,
+		"get ordr/A1":    `topic "ordr": there is no such topic; did you mean "order"?`,
 		"get order 7":    `there is no event "7" of the topic "order"`,
-		"get ordr A1":    `there is no topic "ordr"; did you mean order?`,
-		"get x A1":       `there is no topic "x"`,
+		"get ordr A1":    `topic "ordr": there is no such topic; did you mean "order"?`,
+		"get x A1":       `topic "x": there is no such topic`,
 	} {
 		require.Equal(t, result{cli.ExitFailed, "", "oncelog: " + why + "\n"}, do(t, "", append(strings.Fields(line), target)...))
 	}

@@ -110,7 +110,7 @@ func TestPublishSuggestsTheFlagForTheTopic(t *testing.T) {
 	t.Parallel()
 	f := do(t, "", "publish", "order", `{"total": 5}`, "--event-id", "a 7", "--targets", "http://127.0.0.1:1,http://127.0.0.1:2")
 	require.Equal(t, cli.ExitUsage, f.status)
-	require.Contains(t, f.err, `: oncelog publish --topic order --event-id 'a 7' --targets http://127.0.0.1:1,http://127.0.0.1:2 '{"total": 5}'`+"\n")
+	require.Contains(t, f.err, "name the topic with a flag: --topic order\n")
 }
 
 func TestTheAdviceAfterAConflictWorksWhenPasted(t *testing.T) {

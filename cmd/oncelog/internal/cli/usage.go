@@ -27,18 +27,6 @@ func (e UsageError) Unwrap() error { return e.Err }
 // Usagef returns a [UsageError] with a message that is formatted as by [fmt.Errorf].
 func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
-// Similar returns the names that someone may have meant by a wrong one.
-func Similar(wrong string, names []string) []string {
-	// Cobra finds commands with similar names. A longer name may have more mistakes.
-	root := &cobra.Command{SuggestionsMinimumDistance: max(2, len(wrong)/4)}
-	for _, name := range names {
-		if !strings.Contains(name, " ") { // Cobra interprets the rest of the name as arguments.
-			root.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
-		}
-	}
-	return root.SuggestionsFor(wrong)
-}
-
 // MaxArgs returns an error if a command has more than n arguments.
 func MaxArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/ruleset"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // maxRules is raftfsm.MaxRules, which clients can't import.
@@ -57,8 +58,8 @@ func (p *Plan) doubtRuleNames() {
 			continue
 		}
 		advice := "check its name, unless the topic comes later"
-		if similar := cli.Similar(r.name, topics); len(similar) > 0 {
-			advice = "did you mean " + strings.Join(similar, " or ") + "?"
+		if meant := query.Closest(r.name, topics); meant != "" {
+			advice = "did you mean " + meant + "?"
 		}
 		p.warn(r.table, "", "it matches no topic; %s", advice)
 	}

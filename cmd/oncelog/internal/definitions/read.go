@@ -124,12 +124,8 @@ func (f *File) addKind(kind string, at *place, value any) (problems Problems) {
 }
 
 func suggest(wrong string, names []string) string {
-	// For a short word, the distance between two spellings says little.
-	near := slices.DeleteFunc(cli.Similar(wrong, names), func(name string) bool {
-		return !strings.HasPrefix(strings.ToLower(wrong), name[:1])
-	})
-	if len(near) > 0 {
-		return "did you mean " + strings.Join(near, " or ") + "?"
+	if meant := query.Closest(wrong, names); meant != "" {
+		return "did you mean " + meant + "?"
 	}
 	return "use one of " + strings.Join(names, ", ")
 }
@@ -148,7 +144,7 @@ func (t table) fill(keys []key) (problems Problems) {
 			if expected := keys[i].set(t.values[name]); expected != nil {
 				err = fmt.Errorf("%s must be %w", name, expected)
 			}
-		case isTable && len(cli.Similar(name, []string{thresholdsKey})) == 0:
+		case isTable && query.Closest(name, []string{thresholdsKey}) == "":
 			err = fmt.Errorf("unknown table %q; a name with dots needs quotes, as in %s", name, header(t.kind, t.name+"."+name))
 		case t.kind == kindConsumer && slices.Contains(workerFlags, name):
 			err = fmt.Errorf(`%q is a setting of each worker; pass --%[1]s to "oncelog consume" instead`, name)

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/inbox"
 	"github.com/oncelog/oncelog/internal/textfile"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // ConfigFlag names the configuration file.
@@ -94,8 +95,8 @@ func ApplyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 // advice suggests the setting that the user probably meant, or else lists all settings.
 func advice(flags *pflag.FlagSet, name string) string {
 	known := cli.FlagNames(flags, ConfigFlag, TemporaryFlag, ApplyFlag, ClockFlag, "help")
-	if near := cli.Similar(strings.ReplaceAll(name, "_", "-"), append(known, InboxTable)); len(near) > 0 {
-		return fmt.Sprintf("did you mean %s?", strings.Join(near, " or "))
+	if meant := query.Closest(name, append(known, InboxTable)); meant != "" {
+		return "did you mean " + meant + "?"
 	}
 	return fmt.Sprintf("the settings are %s, and [%s.NAME]", strings.Join(known, ", "), InboxTable)
 }

@@ -112,7 +112,7 @@ If a table or a log file is still being written, add --whole-lines.`,
   oncelog publish --topic order orders.csv --event-id-from /order_id
   tail -n +1 -F access.log | oncelog publish --topic nginx --lines -
   oncelog events --output json | oncelog publish - --targets http://10.0.1.1:8080`,
-		Args:    o.checkArgs,
+		Args:    checkArgs,
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return o.dispatch(cmd, c, args)
@@ -162,26 +162,12 @@ func (o *publishOptions) dispatch(cmd *cobra.Command, c *console.Console, args [
 	return publishInput(cmd.Context(), c, *o, nil, args)
 }
 
-// checkArgs suggests the right command if the topic is an argument, as it is in other programs.
-func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
-	if len(args) != 2 || cmd.Flags().Changed("topic") || !strings.HasPrefix(args[1], "{") {
-		return cli.MaxArgs(1)(cmd, args)
+// checkArgs names the right flag if the topic is an argument, as it is in other programs.
+func checkArgs(cmd *cobra.Command, args []string) error {
+	if len(args) == 2 && !cmd.Flags().Changed("topic") && strings.HasPrefix(args[1], "{") {
+		return cli.Usagef("name the topic with a flag: --topic %s", shellwords.Quote(args[0]))
 	}
-	words := []string{"oncelog", "publish", "--topic", args[0]}
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		switch f.Name {
-		case cli.TargetsFlag:
-			words = append(words, "--"+f.Name, flagtype.Join(o.Targets.Shown()...))
-		case "limit":
-			words = append(words, "--limit", flagtype.Join(o.limits...))
-		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "trim",
-			"date-order", "encoding", "as-is", "rows", "any-order", "whole-lines":
-			// A single event has no use for them.
-		default:
-			words = append(words, "--"+f.Name, f.Value.String())
-		}
-	})
-	return cli.Usagef("name the topic with a flag: %s", shellwords.Join(append(words, args[1])))
+	return cli.MaxArgs(1)(cmd, args)
 }
 
 func (o *publishOptions) declare(flags *pflag.FlagSet) {

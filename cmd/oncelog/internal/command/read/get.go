@@ -110,15 +110,21 @@ func mayHaveExpired(err error) bool {
 	return ok && !gap.KeyHorizon.IsZero()
 }
 
-// findKey is [client.Client.EventByKey], with an error of its own for an event that was refused.
+// findKey is [client.Client.EventByKey], with an error of its own for an event that was refused, and for an unknown topic.
 func findKey(ctx context.Context, log *client.Client, key oncelog.Key) (oncelog.Record, error) {
-	var refusal error
+	var refusal, unknownTopic error
 	ctx = client.OnWarning(ctx, func(w oncelog.Warning) {
 		if w.Code == oncelog.WarnRefused {
 			refusal = fmt.Errorf("%s isn't stored: %s", wanted{key: key}, w.Detail)
 		}
+		if w.Code == oncelog.WarnUnknownTopic {
+			unknownTopic = errors.New(w.String())
+		}
 	})
 	r, err := log.EventByKey(ctx, key)
+	if errors.Is(err, oncelog.ErrNotFound) {
+		return r, cmp.Or(refusal, unknownTopic, err)
+	}
 	return r, cmp.Or(refusal, err)
 }
 
@@ -166,8 +172,8 @@ func (w wanted) explain(ctx context.Context, log *client.Client) error {
 	if err != nil {
 		return fmt.Errorf("there is no %s", w)
 	}
-	if reason := missing(topics, w.key.Topic); reason != "" {
-		return errors.New(reason)
+	if len(topics) == 0 {
+		return errors.New(noEventsYet)
 	}
 	if w.id == 0 {
 		return fmt.Errorf("there is no %s", w)

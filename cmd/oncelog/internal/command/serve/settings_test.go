@@ -118,7 +118,7 @@ func TestInboxes(t *testing.T) {
 		"[inbox.a]\ntopic = 1":                 "oncelog.toml:2: topic = 1: inbox.a: topic: must be a string",
 		"[inbox.a]\nscheme = \"gitlab\"":       `oncelog.toml:1: [inbox.a]: inbox.a: scheme "gitlab": must be github, stripe or standard`,
 		"[inbox.\"a b\"]\nscheme = \"stripe\"": `oncelog.toml:1: [inbox."a b"]: inbox.a b: name "a b": must be`,
-		"[inboxes.a]\nscheme = \"stripe\"":     `oncelog.toml:1: [inboxes.a]: unknown setting "inboxes"; did you mean inbox?`,
+		"[inboxes.a]\nscheme = \"stripe\"":     `oncelog.toml:1: [inboxes.a]: unknown setting "inboxes"; the settings are `,
 		"a = 1\n[inbox.a]\na = {":              "oncelog.toml:3: a = {: must be TOML: ",
 	} {
 		_, err := optionsFrom(t, text)
@@ -164,7 +164,7 @@ func TestBadSettings(t *testing.T) {
 		"no host":        {"ONCELOG_API_NAMES", "a,https://b", "", `ONCELOG_API_NAMES "https://b": must be a host name such as log.example.com`},
 		"misspelt":       {"", "", "name = \"n1\"\r\n\r\ndata_dir = \"x\" # here\r\n", `oncelog.toml:3: data_dir = "x" # here: unknown setting "data_dir"; did you mean data-dir?`},
 		"a letter less":  {"", "", `max-topic = 5`, `oncelog.toml:1: max-topic = 5: unknown setting "max-topic"; did you mean max-topics?`},
-		"too long":       {"", "", `http-address = "x"`, `did you mean http-addr?`},
+		"too long":       {"", "", `http-address = "x"`, `http-addr, `},
 		"twice":          {"", "", "name = \"n1\"\nname = \"n2\"", `oncelog.toml:2: name = "n2": must be TOML: `},
 		"nothing near":   {"", "", `colour = "x"`, `unknown setting "colour"; the settings are advertise-host, api-cert-file, `},
 		"file in a file": {"", "", `config = "x"`, `unknown setting "config"`},

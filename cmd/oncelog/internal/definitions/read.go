@@ -74,7 +74,7 @@ func readText(path string) ([]byte, error) {
 }
 
 func parse(path string, text []byte) (*File, error) {
-	values, root, err := decode(path, text)
+	values, root, err := decode(path, text, `[meter.usage], sum = "usd" or by = ["a", "b"]`)
 	if err != nil {
 		return nil, err
 	}

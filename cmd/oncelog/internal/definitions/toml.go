@@ -54,18 +54,32 @@ func (p *place) inOrder(values map[string]any) []string {
 	})
 }
 
-// decode returns the values of a TOML file, and their places.
-func decode(file string, text []byte) (values map[string]any, root *place, err error) {
+// decode returns the values of a TOML file, and their places. examples shows some valid lines in the error for an invalid one.
+func decode(file string, text []byte, examples string) (values map[string]any, root *place, err error) {
 	err = toml.Unmarshal(text, &values)
 	if bad, ok := errors.AsType[*toml.DecodeError](err); ok {
 		number, _ := bad.Position()
 		lines := strings.Split(string(text), "\n")
-		return nil, nil, Problems{{file, number, explainSyntax(lines[min(number, len(lines))-1], err)}}
+		return nil, nil, Problems{{file, number, explainSyntax(lines[min(number, len(lines))-1], err, examples)}}
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return values, placesOf(file, text), nil
+}
+
+// DecodeTOML decodes another kind of file in the same way as definitions. lineOf returns the line of a key within its tables. For
+// invalid syntax, the error is [Problems], and may show examples, which are some valid lines.
+func DecodeTOML(file string, text []byte, examples string) (values map[string]any, lineOf func(keys ...string) int, err error) {
+	values, root, err := decode(file, text, examples)
+	lineOf = func(keys ...string) int {
+		at := root
+		for _, key := range keys {
+			at = at.of(key)
+		}
+		return at.line
+	}
+	return values, lineOf, err
 }
 
 func placesOf(file string, text []byte) *place {
@@ -97,11 +111,11 @@ func placesOf(file string, text []byte) *place {
 var (
 	bareKey       = regexp.MustCompile(`^[\w-]+$`)
 	unquotedName  = regexp.MustCompile(`^\s*\[(\w+)[. ]([^"'\]]+)\]`)
-	unquotedValue = regexp.MustCompile(`^\s*([\w-]+)\s*=\s*([\w.*/]{1,24})\s*(#.*)?$`) // too short for a secret
+	unquotedValue = regexp.MustCompile(`^\s*([\w-]+)\s*[=:]\s*([\w.*/:-]{1,24})\s*(#.*)?$`) // too short for a secret
 )
 
 // explainSyntax suggests a correction for a line that isn't TOML.
-func explainSyntax(line string, err error) string {
+func explainSyntax(line string, err error, examples string) string {
 	reason := strings.TrimPrefix(err.Error(), "toml: ")
 	name, value := unquotedName.FindStringSubmatch(line), unquotedValue.FindStringSubmatch(line)
 	switch {
@@ -118,7 +132,7 @@ func explainSyntax(line string, err error) string {
 	case value != nil:
 		return fmt.Sprintf("a text needs quotes; write %s = %s", value[1], quote(value[2]))
 	}
-	return fmt.Sprintf(`this isn't TOML (%s); write lines such as [meter.usage], sum = "usd" or by = ["a", "b"]`, reason)
+	return fmt.Sprintf("this isn't TOML (%s); write lines such as %s", reason, examples)
 }
 
 // header returns the first line of a table.

@@ -25,7 +25,7 @@ func readInboxes(file *settingsFile) ([]inbox.Inbox, error) {
 	}
 	tables, ok := table.(map[string]any)
 	if !ok {
-		return nil, file.wrong(InboxTable, "%s: must be a table for each inbox, such as [inbox.github]", InboxTable)
+		return nil, file.wrong(file.lineOf(InboxTable), "%s: must be a table for each inbox, such as [inbox.github]", InboxTable)
 	}
 	var inboxes []inbox.Inbox
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
@@ -42,7 +42,7 @@ func readInbox(file *settingsFile, name string, table any) (inbox.Inbox, error) 
 	box, place := inbox.Inbox{Name: name}, InboxTable+"."+name
 	settings, ok := table.(map[string]any)
 	if !ok {
-		return box, file.wrong(place, "%s: must be a table: [%s]", place, place)
+		return box, file.wrong(file.lineOf(InboxTable, name), "%s: must be a table: [%s]", place, place)
 	}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		value, ok := settings[key].(string)
@@ -54,15 +54,15 @@ func readInbox(file *settingsFile, name string, table any) (inbox.Inbox, error) 
 		case InboxTopic:
 			box.Topic = value
 		default:
-			return box, file.wrong(place+"."+key, "%s: unknown setting %q; there are %s, %s and %s",
+			return box, file.wrong(file.lineOf(InboxTable, name, key), "%s: unknown setting %q; there are %s, %s and %s",
 				place, key, InboxScheme, InboxSecretFile, InboxTopic)
 		}
 		if !ok {
-			return box, file.wrong(place+"."+key, "%s: %s: must be a string", place, key)
+			return box, file.wrong(file.lineOf(InboxTable, name, key), "%s: %s: must be a string", place, key)
 		}
 	}
 	if err := box.Check(); err != nil {
-		return box, file.wrong(place, "%s: %w", place, err)
+		return box, file.wrong(file.lineOf(InboxTable, name), "%s: %w", place, err)
 	}
 	return box, nil
 }

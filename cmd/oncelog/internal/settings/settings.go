@@ -10,11 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-	"github.com/pelletier/go-toml/v2/unstable"
 	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/httpapi/inbox"
 	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -79,14 +78,14 @@ func ApplyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 	for _, name := range slices.Sorted(maps.Keys(file.settings)) {
 		f := flags.Lookup(name)
 		if f == nil || name == ConfigFlag || isForTests(name) || name == "help" {
-			return nil, file.wrong(name, "unknown setting %q; %s", name, advice(flags, name))
+			return nil, file.wrong(file.lineOf(name), "unknown setting %q; %s", name, advice(flags, name))
 		}
 		if f.Changed {
 			continue
 		}
-		place := fmt.Sprintf("%s:%d: %s", path, file.lines[name], name)
+		place := fmt.Sprintf("%s:%d: %s", path, file.lineOf(name), name)
 		if err := set(f, textOf(file.settings[name]), path, place); err != nil {
-			return nil, file.wrong(name, "%w", err)
+			return nil, file.wrong(file.lineOf(name), "%w", err)
 		}
 	}
 	return inboxes, nil
@@ -107,8 +106,8 @@ type settingsFile struct {
 	text []byte
 	// settings has the values by name. Tables are maps.
 	settings map[string]any
-	// lines has the line numbers by full name, such as inbox.github.topic.
-	lines map[string]int
+	// lineOf returns the line number of a setting or a table, such as inbox, github, topic.
+	lineOf func(keys ...string) int
 }
 
 func readSettings(path string) (*settingsFile, error) {
@@ -116,68 +115,19 @@ func readSettings(path string) (*settingsFile, error) {
 	if err != nil {
 		return nil, cli.Usagef("--%s %q: must be a TOML file: %w", ConfigFlag, path, err)
 	}
-	f := &settingsFile{path: path, text: text, lines: linesOf(text)}
-	if err := toml.Unmarshal(text, &f.settings); err != nil {
-		bad, ok := errors.AsType[*toml.DecodeError](err)
-		if !ok {
-			return nil, cli.Usagef("%s: must be a TOML file: %w", path, err)
-		}
-		line, _ := bad.Position()
-		return nil, f.wrongLine(line, "must be TOML: %s", f.correction(line, err))
+	f := &settingsFile{path: path, text: text}
+	f.settings, f.lineOf, err = definitions.DecodeTOML(path, text, `name = "n1" or join = ["a:7946", "b:7946"]`)
+	if problems, ok := errors.AsType[definitions.Problems](err); ok {
+		return nil, f.wrong(problems[0].Line, "%s", withoutSecret(problems[0].Detail))
+	}
+	if err != nil {
+		return nil, cli.UsageError{Err: err}
 	}
 	return f, nil
 }
 
-// linesOf returns the line number of each setting and table in a TOML file.
-func linesOf(text []byte) map[string]int {
-	lines, table := make(map[string]int), ""
-	var p unstable.Parser
-	p.Reset(text)
-	for p.NextExpression() {
-		e, name := p.Expression(), ""
-		if e.Kind == unstable.KeyValue {
-			name = table
-		}
-		for key := e.Key(); key.Next(); {
-			name = strings.TrimPrefix(name+"."+string(key.Node().Data), ".")
-			if lines[name] == 0 {
-				lines[name] = p.Shape(key.Node().Raw).Start.Line
-			}
-		}
-		if e.Kind != unstable.KeyValue {
-			table = name
-		}
-	}
-	return lines
-}
-
-// setting matches a line that could be a setting in another format, or one whose text has no
-// quotes.
-var setting = regexp.MustCompile(`^\s*([\w-]+)\s*[=:]\s*["']?([^"'\[{#]+?)["']?\s*(#.*)?$`)
-
-// correction suggests a correction for a line that isn't TOML, or else returns the parser's
-// message.
-func (f *settingsFile) correction(line int, err error) string {
-	if m := setting.FindStringSubmatch(f.line(line)); m != nil {
-		if meant := fmt.Sprintf("%s = %q", m[1], m[2]); !strings.HasPrefix(f.line(line), meant) {
-			return "write " + withoutSecret(meant)
-		}
-	}
-	return strings.TrimPrefix(err.Error(), "toml: ")
-}
-
-// wrong returns an error about a setting or a table, given by its full name. The error shows the
-// line.
-func (f *settingsFile) wrong(name, format string, args ...any) error {
-	line := f.lines[name]
-	for line == 0 && name != "" { // A setting in braces has the line of its table.
-		name = name[:max(0, strings.LastIndexByte(name, '.'))]
-		line = f.lines[name]
-	}
-	return f.wrongLine(line, format, args...)
-}
-
-func (f *settingsFile) wrongLine(line int, format string, args ...any) error {
+// wrong returns an error that shows a line.
+func (f *settingsFile) wrong(line int, format string, args ...any) error {
 	return cli.Usagef("%s:%d: %s: %w", f.path, line, withoutSecret(f.line(line)), fmt.Errorf(format, args...))
 }
 

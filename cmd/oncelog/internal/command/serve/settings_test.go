@@ -113,13 +113,13 @@ func TestInboxes(t *testing.T) {
 		"inbox = 1":                            "oncelog.toml:1: inbox = 1: inbox: must be a table for each inbox, such as [inbox.github]",
 		"[inbox]\nscheme = \"stripe\"":         `oncelog.toml:2: scheme = "stripe": inbox.scheme: must be a table: [inbox.scheme]`,
 		"[inbox.a]\nsecret = \"topsecret\"":    `oncelog.toml:2: secret = …: inbox.a: unknown setting "secret"; there are scheme, secret-file and topic`,
-		"[inbox.a]\nsecret = topsecret":        `oncelog.toml:2: secret = …: must be TOML: write secret = …`,
+		"[inbox.a]\nsecret = topsecret":        `oncelog.toml:2: secret = …: a text needs quotes; write secret = …`,
 		"inbox.a.topic = \"whsec_topsecret\"":  `oncelog.toml:1: inbox.a.topic = "whsec_ …: inbox.a: scheme ""`,
 		"[inbox.a]\ntopic = 1":                 "oncelog.toml:2: topic = 1: inbox.a: topic: must be a string",
 		"[inbox.a]\nscheme = \"gitlab\"":       `oncelog.toml:1: [inbox.a]: inbox.a: scheme "gitlab": must be github, stripe or standard`,
 		"[inbox.\"a b\"]\nscheme = \"stripe\"": `oncelog.toml:1: [inbox."a b"]: inbox.a b: name "a b": must be`,
 		"[inboxes.a]\nscheme = \"stripe\"":     `oncelog.toml:1: [inboxes.a]: unknown setting "inboxes"; the settings are `,
-		"a = 1\n[inbox.a]\na = {":              "oncelog.toml:3: a = {: must be TOML: ",
+		"a = 1\n[inbox.a]\na = {":              "oncelog.toml:3: a = {: this isn't TOML",
 	} {
 		_, err := optionsFrom(t, text)
 		require.ErrorAs(t, err, new(cli.UsageError), text)
@@ -165,12 +165,12 @@ func TestBadSettings(t *testing.T) {
 		"misspelt":       {"", "", "name = \"n1\"\r\n\r\ndata_dir = \"x\" # here\r\n", `oncelog.toml:3: data_dir = "x" # here: unknown setting "data_dir"; did you mean data-dir?`},
 		"a letter less":  {"", "", `max-topic = 5`, `oncelog.toml:1: max-topic = 5: unknown setting "max-topic"; did you mean max-topics?`},
 		"too long":       {"", "", `http-address = "x"`, `http-addr, `},
-		"twice":          {"", "", "name = \"n1\"\nname = \"n2\"", `oncelog.toml:2: name = "n2": must be TOML: `},
+		"twice":          {"", "", "name = \"n1\"\nname = \"n2\"", `oncelog.toml:2: name = "n2": key name is already defined; remove one of the two`},
 		"nothing near":   {"", "", `colour = "x"`, `unknown setting "colour"; the settings are advertise-host, api-cert-file, `},
 		"file in a file": {"", "", `config = "x"`, `unknown setting "config"`},
-		"no quotes":      {"", "", "# a node\nname = n1 # the first", `oncelog.toml:2: name = n1 # the first: must be TOML: write name = "n1"`},
-		"YAML":           {"", "", `data-dir: /data`, `oncelog.toml:1: data-dir: /data: must be TOML: write data-dir = "/data"`},
-		"not closed":     {"", "", "name = \"n1\"\njoin = [\"a:1\"", `oncelog.toml:2: join = ["a:1": must be TOML: `},
+		"no quotes":      {"", "", "# a node\nname = n1 # the first", `oncelog.toml:2: name = n1 # the first: a text needs quotes; write name = "n1"`},
+		"YAML":           {"", "", `data-dir: /data`, `oncelog.toml:1: data-dir: /data: a text needs quotes; write data-dir = "/data"`},
+		"not closed":     {"", "", "name = \"n1\"\njoin = [\"a:1\"", `oncelog.toml:2: join = ["a:1": this isn't TOML`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tc.variable != "" {

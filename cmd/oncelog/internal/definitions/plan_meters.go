@@ -124,7 +124,7 @@ func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Me
 			return nil, err
 		}
 		warnings := preview.Meter(ctx, log, &want, p.state.stats.Unique)
-		return slices.Concat(warnings, preview.Refunds(ctx, log, &want)), nil
+		return slices.Concat(warnings, preview.Refunds(&want, p.state.stats.Topics)), nil
 	}
 	want = revised(has.Meter, want)
 	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {

@@ -431,7 +431,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	warnOfKeys(ctx, c, log, nil, status.Topics)
 	sayWarnings(c, preview.Meter(ctx, log, &status.Meter, status.Earlier))
 	if status.Revisions == nil { // A changed meter has counted its earlier events with other conditions.
-		sayWarnings(c, preview.Refunds(ctx, log, m))
+		topics, _ := log.Topics(ctx) // an error only costs the warning
+		sayWarnings(c, preview.Refunds(m, topics))
 	}
 	return nil
 }

@@ -225,7 +225,7 @@ func TestAPlanShowsWhatAMisspelledRuleLeavesUnprotected(t *testing.T) {
 	publish(t, log, "click", "invoice", "logs")
 	p := planOf(t, log, exceptions+"retention.'*'.max-events = 3")
 	assert.Contains(t, outline(p), "removes about 14 events now: 7 of click, 7 of invoice")
-	assert.Equal(t, "f:1: retention invoices: it matches no topic; did you mean invoice?", p.Warnings.Error())
+	assert.Equal(t, "f:1: retention invoices: the rule matches no topic; did you mean invoice?", p.Warnings.Error())
 
 	require.NoError(t, apply(t.Context(), log, fileOf(t, exceptions), true))
 	require.Empty(t, planOf(t, log, exceptions).Warnings)
@@ -268,4 +268,27 @@ func TestASchemaForAPrefixIsTriedOnEachTopic(t *testing.T) {
 	publish(t, log, slices.Repeat([]string{"order.busy"}, 101)...)
 	require.Equal(t, "LOSS order.* rejects 1 of 1,001 recent events, such as event 1 in order.rare: /payload/n is required",
 		outline(planOf(t, log, `schema."order.*".json = '{"required": ["n"]}'`)))
+}
+
+func TestAPlanWarnsOfWhatAChangedBalanceRisks(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	const balance = "[meter.m] | sum = 'n' | grants = 'g' | "
+	const rule = " | [retention.b] | max-age = '2d'"
+	require.NoError(t, apply(t.Context(), log, fileOf(t, balance+"topic = 'a'"), false))
+	warnings := func(text string) string { return planOf(t, log, balance+text).Warnings.Error() }
+	require.Empty(t, warnings("topic = 'a'"+rule))
+	require.Regexp(t, "(?s)needs b too.*create credit.*can't be rebuilt.*protect = true$", warnings("topic = ['a', 'b']"+rule))
+	require.Regexp(t, "partial history$", warnings("topic = ['a', 'b'] | protect = true"+rule))
+}
+
+func TestAPlanWarnsOfAConditionOnARenamedAmount(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	const meter = "[meter.m] | topic = 'a' | sum = 'n' | "
+	const both = meter + "where = 'n>0' | alias = 'n=cost'"
+	for _, has := range []string{"", meter + "where = 'n>0'", meter + "where = [] | alias = 'n=cost'", both} {
+		require.NoError(t, apply(t.Context(), log, fileOf(t, has), true))
+		assert.Equal(t, has != both, strings.Contains(planOf(t, log, both).Warnings.Error(), `"n>0" ignores aliases`), has)
+	}
 }

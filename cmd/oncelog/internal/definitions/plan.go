@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
@@ -63,14 +64,17 @@ func NewPlan(ctx context.Context, log *client.Client, f *File) (*Plan, error) {
 		return nil, err
 	}
 	p := compare(f, s)
+	cluster := &preview.Cluster{Log: log, Stats: s.stats, Rules: s.rules, Meters: p.plannedMeters()}
 	if err := p.trySchemas(ctx, log); err != nil {
 		return nil, err
 	}
-	if err := p.tryBalances(ctx, log); err != nil {
-		return nil, err
+	for _, m := range f.meters {
+		if err := p.tryMeter(ctx, cluster, m); err != nil {
+			return nil, err
+		}
+		p.tryKeep(ctx, log, m)
 	}
-	p.tryMeters(ctx, log)
-	p.tryRules(ctx, log)
+	p.tryRules(ctx, cluster)
 	return p, nil
 }
 
@@ -93,7 +97,6 @@ func compare(f *File, s *state) *Plan {
 		p.planRule(r)
 	}
 	p.planDelays()
-	p.doubtRuleNames()
 	takeStock(p, kindSchema, oncelog.MaxSchemas, f.schemas, s.schemas, func(s oncelog.Schema) string { return s.Topic })
 	takeStock(p, kindMeter, oncelog.MaxMeters, f.meters, s.meters, func(m oncelog.MeterStatus) string { return m.Name })
 	takeStock(p, kindConsumer, oncelog.MaxConsumers, f.consumers, s.consumers, func(c oncelog.Consumer) string { return c.Name })
@@ -144,6 +147,23 @@ func (p *Plan) refuse(t table, key, format string, args ...any) {
 
 func (p *Plan) warn(t table, key, format string, args ...any) {
 	p.Warnings = append(p.Warnings, t.problem(key, format, args...))
+}
+
+func (p *Plan) addWarnings(t table, warnings []preview.Warning) {
+	for _, w := range warnings {
+		if w.Unprotected != "" {
+			w.Detail += "; prevent its removal with protect = true"
+		}
+		p.warn(t, w.Key, "%s", w.Warning)
+	}
+}
+
+// stepOf returns the step that sends a T for an object, or nil.
+func stepOf[T any](p *Plan, name string) *Step {
+	return find(p.Steps, func(s Step) bool {
+		_, ok := s.sets.(T)
+		return ok && s.Name == name
+	})
 }
 
 func (p *Plan) needAdmin(t table, key string) {

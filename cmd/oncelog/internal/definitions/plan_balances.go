@@ -1,13 +1,9 @@
 package definitions
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
-	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 // checkNewBalance finds the reasons for which a node would reject a balance.
@@ -39,34 +35,5 @@ func (p *Plan) checkNewBalance(m listed[oncelog.Meter]) {
 }
 
 func (p *Plan) hasGrantsIn(topic string) bool {
-	return slices.ContainsFunc(p.plannedMeters(), func(m oncelog.Meter) bool { return m.Grants == topic })
-}
-
-// tryBalances compares each new balance with the stored events of its topic of grants.
-func (p *Plan) tryBalances(ctx context.Context, log *client.Client) error {
-	for _, m := range p.file.meters {
-		step := find(p.Steps, func(s Step) bool { return s.Kind == kindMeter && s.Name == m.name && s.Action == Create })
-		// Without a position, the topic is new. After a problem, the definition may be invalid.
-		if step == nil || m.want.After == nil || len(p.Problems) > 0 {
-			continue
-		}
-		grants, err := preview.Grants(ctx, log, &m.want, p.state.stats.Topics)
-		if err != nil {
-			return fmt.Errorf("trying the grants of %s: %w", m.name, err)
-		}
-		if grants.LeftOut != "" {
-			p.warn(m.table, "after", "%s", grants.LeftOut)
-		}
-		if grants.Faulty == "" {
-			continue
-		}
-		// A node only rejects what the oldest balance of a topic can't count.
-		if oldest := find(p.plannedMeters(), func(o oncelog.Meter) bool { return o.Grants == m.want.Grants }); oldest.Name != m.name {
-			p.warn(m.table, "grants", "it would skip %s", grants.Faulty)
-			continue
-		}
-		step.Loss = true
-		step.Detail += ", rejects " + grants.Faulty
-	}
-	return nil
+	return slices.ContainsFunc(p.plannedMeters(), func(m oncelog.MeterStatus) bool { return m.Grants == topic })
 }

@@ -36,9 +36,6 @@ func (p *Plan) planChange(m listed[oncelog.Meter]) {
 	}
 	if len(changed) > 0 {
 		p.checkRevision(m, has)
-		for _, warning := range append(preview.ChangeWarnings(&has.Meter, &want), preview.KeyWarnings(p.state.rules, has.Topics, want.Topics)...) {
-			p.warn(m.table, changed[0].key, "%s", warning)
-		}
 	}
 	if protect, isListed := m.values[protectKey].(bool); isListed && protect != has.Protected {
 		change.Protected = &protect
@@ -75,7 +72,7 @@ func (p *Plan) checkRevision(m listed[oncelog.Meter], has *oncelog.MeterStatus) 
 	accepted := query.MeterDoubts(&has.Meter)
 	for _, doubt := range query.MeterDoubts(&want) {
 		if !slices.Contains(accepted, doubt) {
-			p.Problems = append(p.Problems, m.blame(asError(doubt))...)
+			p.Problems = append(p.Problems, m.blame(preview.AsError(doubt))...)
 		}
 	}
 	p.Problems = append(p.Problems, m.blame(want.Validate())...) // what stays counts toward the size
@@ -109,13 +106,4 @@ func (p *Plan) listOmittedRevision(m listed[oncelog.Meter], has *oncelog.MeterSt
 	if has.Protected && m.values[protectKey] == nil {
 		p.add(m.table, Step{Action: Leave, Detail: "its protection isn't in the file"})
 	}
-}
-
-// willBeProtected reports whether a meter is protected once the whole file is applied.
-func (p *Plan) willBeProtected(name string) bool {
-	if m := find(p.file.meters, func(m listed[oncelog.Meter]) bool { return m.name == name }); m != nil && m.values[protectKey] != nil {
-		return m.values[protectKey] == true
-	}
-	has := p.state.meter(name)
-	return has != nil && has.Protected
 }

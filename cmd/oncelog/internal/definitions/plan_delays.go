@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
 // planDelays keeps each delay shorter than the max-age of its topics, in the file's result and after each step. The
 // consumers' and the rules' steps must be in the plan.
 func (p *Plan) planDelays() {
-	final := p.finalRuleList()
+	final := preview.RulesWith(p.state.rules, p.file.wantedRules())
 	for _, c := range p.file.consumers {
 		var has oncelog.ConsumerSettings
 		if existing := find(p.state.consumers, func(has oncelog.Consumer) bool { return has.Name == c.name }); existing != nil {

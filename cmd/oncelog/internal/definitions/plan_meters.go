@@ -69,15 +69,9 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 }
 
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
-	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
+	p.Problems = append(p.Problems, m.blame(preview.CheckMeter(m.want, true))...)
 	p.Problems = append(p.Problems, m.blame(query.CheckWindow(&m.want))...)
 	p.checkKeep(m)
-	for _, warning := range preview.ConditionWarnings(&m.want) {
-		p.warn(m.table, "where", "%s", warning)
-	}
-	for _, warning := range preview.KeyWarnings(p.state.rules, nil, m.want.Topics) {
-		p.warn(m.table, "topic", "%s", warning)
-	}
 	if m.want.IsBalance() {
 		p.checkNewBalance(m)
 	}
@@ -103,51 +97,56 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.add(m.table, step)
 }
 
-// tryMeters compares the fields of new and changed meters with recent events, because wrong totals can't be corrected later.
-func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
-	for _, m := range p.file.meters {
-		warnings, err := p.tryMeter(ctx, log, m.want)
-		// After any other error, the step itself still gets the node's verdict.
-		if errors.Is(err, oncelog.ErrInvalidQuery) {
-			p.Problems = append(p.Problems, m.blame(err)...)
+// tryMeter tries a new or changed meter on recent events, because wrong totals can't be corrected later.
+func (p *Plan) tryMeter(ctx context.Context, cluster *preview.Cluster, m listed[oncelog.Meter]) error {
+	if has := p.state.meter(m.name); has != nil {
+		want := revised(has.Meter, m.want)
+		isRevised := len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) > 0
+		if isRevised && p.checkFields(ctx, cluster.Log, m, &has.Meter, &want) {
+			p.addWarnings(m.table, cluster.Change(ctx, &has.Meter, &want).Warnings)
 		}
-		for _, w := range warnings {
-			p.warn(m.table, w.Parameter, "%s", w)
-		}
+		return nil
 	}
+	if !p.checkFields(ctx, cluster.Log, m, nil, &m.want) {
+		return nil
+	}
+	plan, err := cluster.NewMeter(ctx, &m.want)
+	if err != nil && len(p.Problems) == 0 { // After a problem, the definition may be invalid.
+		return fmt.Errorf("trying the grants of %s: %w", m.name, err)
+	}
+	p.addWarnings(m.table, plan.Warnings)
+	if plan.Loss {
+		step := stepOf[oncelog.Meter](p, m.name)
+		step.Loss = true
+		step.Detail += ", rejects " + plan.Rejected
+	}
+	return nil
 }
 
-func (p *Plan) tryMeter(ctx context.Context, log *client.Client, want oncelog.Meter) ([]oncelog.Warning, error) {
-	has := p.state.meter(want.Name)
-	if has == nil {
-		if err := preview.CheckFields(ctx, log, nil, &want); err != nil {
-			return nil, err
-		}
-		warnings := preview.Meter(ctx, log, &want, p.state.stats.Unique)
-		return slices.Concat(warnings, preview.Refunds(&want, p.state.stats.Topics)), nil
+// checkFields refuses a meter with a misspelled field. After any other error, the step itself still gets the node's verdict.
+func (p *Plan) checkFields(ctx context.Context, log *client.Client, m listed[oncelog.Meter], from, to *oncelog.Meter) (ok bool) {
+	err := preview.CheckFields(ctx, log, from, to)
+	if errors.Is(err, oncelog.ErrInvalidQuery) {
+		p.Problems = append(p.Problems, m.blame(err)...)
+		return false
 	}
-	want = revised(has.Meter, want)
-	if len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) == 0 {
-		return nil, nil
-	}
-	if err := preview.CheckFields(ctx, log, &has.Meter, &want); err != nil {
-		return nil, err
-	}
-	return preview.Change(ctx, log, &has.Meter, &want, p.state.stats.Unique), nil
+	return true
 }
 
-// plannedMeters returns the meters that exist after the steps so far, with the topics that they have then.
-func (p *Plan) plannedMeters() (all []oncelog.Meter) {
-	for _, m := range p.state.meters {
-		all = append(all, m.Meter)
-	}
+// plannedMeters returns the meters that exist after the steps so far, with the topics and the protection that they have then.
+func (p *Plan) plannedMeters() []oncelog.MeterStatus {
+	all := slices.Clone(p.state.meters)
 	for _, s := range p.Steps {
 		switch value := s.sets.(type) {
 		case oncelog.Meter:
-			all = append(all, value)
+			all = append(all, oncelog.MeterStatus{Meter: value})
 		case oncelog.MeterChange:
+			m := find(all, func(m oncelog.MeterStatus) bool { return m.Name == s.Name })
 			if value.Topics != nil {
-				find(all, func(m oncelog.Meter) bool { return m.Name == s.Name }).Topics = value.Topics
+				m.Topics = value.Topics
+			}
+			if value.Protected != nil {
+				m.Protected = *value.Protected
 			}
 		}
 	}
@@ -165,10 +164,19 @@ func (p *Plan) planKeep(m listed[oncelog.Meter]) {
 	p.checkKeep(m)
 	step := Step{Action: Change, Loss: preview.IsTighter(keepOf(has.Meter), keepOf(m.want)), sets: newKeep(m.want.Keep), isLate: true}
 	step.Detail = fmt.Sprintf("keep %s to %s", cmp.Or(has.Keep, oncelog.KeepForever), m.want.Keep)
-	if step.Loss {
-		step.Detail += ", removes older rows"
-	}
 	p.add(m.table, step)
+}
+
+// tryKeep adds how many windows a shorter keep removes now.
+func (p *Plan) tryKeep(ctx context.Context, log *client.Client, m listed[oncelog.Meter]) {
+	step := stepOf[newKeep](p, m.name)
+	if step == nil || !step.Loss {
+		return
+	}
+	// The keep can only be invalid if the file changes the meter's window, which is a problem already.
+	if plan, err := preview.Keep(ctx, log, p.state.meter(m.name), m.want.Keep); err == nil {
+		step.Detail += ", " + plan.Effect()
+	}
 }
 
 // listOmitted lists the settings that only the cluster has for the file's meters.

@@ -27,9 +27,6 @@ func (p *Plan) planSchema(s listed[oncelog.Schema]) {
 	if err := schema.Vet(s.want.Document); err != nil {
 		p.refuse(s.table, "", "%v", err)
 	}
-	for _, w := range schema.Warnings(s.want.Document) {
-		p.warn(s.table, "", "%s", w)
-	}
 	p.add(s.table, Step{Action: action, sets: s.want})
 }
 
@@ -64,34 +61,34 @@ func (p *Plan) trySchemas(ctx context.Context, log *client.Client) error {
 	for _, s := range p.file.schemas {
 		all = append(all, s.want)
 	}
-	for i := range p.Steps {
-		step := &p.Steps[i]
-		s, ok := step.sets.(oncelog.Schema)
-		if !ok {
+	for _, s := range p.file.schemas {
+		step := stepOf[oncelog.Schema](p, s.name)
+		if step == nil {
 			continue
 		}
-		compiled, err := schema.Compile(s.Document)
+		plan, err := preview.Schema(ctx, log, s.want, all)
 		if err != nil {
-			return err
+			return fmt.Errorf("trying the schema of %s: %w", s.name, err)
 		}
-		var rejected []string
-		newest, older, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r preview.Mismatch) {
-			event := fmt.Sprint("event ", r.ID)
-			if r.Topic != s.Topic {
-				event += " in " + r.Topic
-			}
-			rejected = append(rejected, event+": "+r.Problem)
-		})
-		checked := newest + older
-		switch recent := english.Count(checked, "recent event"); {
-		case err != nil:
-			return fmt.Errorf("trying the schema of %s: %w", s.Topic, err)
-		case len(rejected) > 0:
-			step.Loss = true
-			step.Detail = fmt.Sprintf("rejects %s of %s, such as %s", english.Number(uint64(len(rejected))), recent, rejected[0])
-		case checked > 0:
-			step.Detail = "accepts " + recent
-		}
+		p.addWarnings(s.table, plan.Warnings)
+		step.Loss = plan.Loss
+		step.Detail = describeTrials(s.name, plan)
 	}
 	return nil
+}
+
+func describeTrials(name string, plan preview.SchemaPlan) string {
+	checked, rejected := plan.Newest.Checked+plan.Older.Checked, plan.Mismatches()
+	recent := english.Count(checked, "recent event")
+	switch {
+	case checked == 0:
+		return ""
+	case len(rejected) == 0:
+		return "accepts " + recent
+	}
+	example := fmt.Sprint("event ", rejected[0].ID)
+	if rejected[0].Topic != name {
+		example += " in " + rejected[0].Topic
+	}
+	return fmt.Sprintf("rejects %s of %s, such as %s: %s", english.Number(uint64(len(rejected))), recent, example, rejected[0].Problem)
 }

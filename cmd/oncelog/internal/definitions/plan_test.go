@@ -166,27 +166,6 @@ func TestPlans(t *testing.T) {
 	require.Equal(t, raftfsm.MaxRules, maxRules)
 }
 
-func TestAPlanWarnsOfWhatAChangedBalanceRisks(t *testing.T) {
-	t.Parallel()
-	const balance = "[meter.m] | sum = 'n' | grants = 'g' | "
-	const rule = " | [retention.b] | max-age = '2d'"
-	s := stateOf(fileOf(t, balance+"topic = 'a'"))
-	warnings := func(text string) string { return compare(fileOf(t, balance+text), s).Warnings.Error() }
-	require.Empty(t, warnings("topic = 'a'"+rule))
-	require.Regexp(t, "(?s)needs b too.*create credit.*can't be rebuilt.*protect = true$", warnings("topic = ['a', 'b']"+rule))
-	require.Regexp(t, "histories are partial$", warnings("topic = ['a', 'b'] | protect = true"+rule))
-}
-
-func TestAPlanWarnsOfAConditionOnARenamedAmount(t *testing.T) {
-	t.Parallel()
-	const meter = "[meter.m] | topic = 'a' | sum = 'n' | "
-	const both = meter + "where = 'n>0' | alias = 'n=cost'"
-	for has, warns := range map[string]bool{"": true, meter + "where = 'n>0'": true, meter + "alias = 'n=cost'": true, both: false} {
-		p := compare(fileOf(t, both), stateOf(fileOf(t, has)))
-		assert.Equal(t, warns, strings.Contains(p.Warnings.Error(), `"n>0" ignores aliases`), has)
-	}
-}
-
 func TestAnExportDiffersFromALaterCondition(t *testing.T) {
 	t.Parallel()
 	s := stateOf(fileOf(t, "meter.m.topic = 'a'"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/node/schema"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -227,7 +228,7 @@ func (f *File) addMeter(t table) Problems {
 	if thresholds != nil && len(t.values) == 1 {
 		return Problems{t.problem("", "the file only has its thresholds; correct the name, or add %s", header(t.kind, t.name))}
 	}
-	if err := checkMeter(m, false); err != nil {
+	if err := preview.CheckMeter(m, false); err != nil {
 		return t.blame(err)
 	}
 	f.meters = append(f.meters, listed[oncelog.Meter]{t, m})
@@ -235,32 +236,6 @@ func (f *File) addMeter(t table) Problems {
 		return nil
 	}
 	return f.addThresholds(f.meters[len(f.meters)-1], thresholds)
-}
-
-// checkMeter returns why a node would reject a definition. It's lenient unless the meter is new,
-// because an existing meter already has a keep, and may have a condition that only an earlier version accepted.
-func checkMeter(m oncelog.Meter, isNew bool) error {
-	if err := m.Validate(); err != nil {
-		return err
-	}
-	zone, err := query.LoadZone(m.Zone)
-	if err != nil {
-		return err
-	}
-	if !isNew && m.Keep == "" && m.Window != "" {
-		m.Keep = "1d" // stands for the existing one
-	}
-	if _, err := query.NewMeterPlan(&m, zone); err != nil {
-		return err
-	}
-	if doubts := query.MeterDoubts(&m); isNew && len(doubts) > 0 {
-		return asError(doubts[0])
-	}
-	return nil
-}
-
-func asError(doubt oncelog.Warning) error {
-	return &query.Error{Parameter: doubt.Parameter, Value: doubt.Value, Detail: doubt.Detail}
 }
 
 func (f *File) addConsumer(t table) Problems {

@@ -41,38 +41,35 @@ func compile(m *oncelog.Meter) (*meter.Meter, error) {
 	return meter.Decode(0, definition)
 }
 
-// ChangeWarnings returns a sentence for each risk of a meter's change, which can lock out readers, or cost money.
-func ChangeWarnings(from, to *oncelog.Meter) (all []string) {
+// warnOfRevision adds each risk of a meter's change, which can lock out readers, or cost money.
+func (p *Plan) warnOfRevision(from, to *oncelog.Meter) {
 	added := strings.Join(TopicsBeyond(to.Topics, from.Topics), ", ")
 	if added != "" {
-		all = append(all, fmt.Sprintf(`a token now needs %s too, or it gets 403 when it reads this meter, `+
-			`and "oncelog erase --meters" must select it too`, added))
+		p.warn("topic", `a token now needs %s too, or it gets 403 when it reads this meter, `+
+			`and "oncelog erase --meters" must select it too`, added)
 	}
 	if added != "" && to.Sum != "" {
-		all = append(all, fmt.Sprintf("a negative amount in %s %s; unless you want refunds there, reject it with a schema",
-			added, effectOfNegative(to)))
+		p.warn("topic", "a negative amount in %s %s; unless you want refunds there, reject it with a schema", added, effectOfNegative(to))
 	}
-	all = append(all, AliasWarnings(to, without(to.Aliases, from.Aliases))...)
+	p.warnOfEach("alias", aliasWarnings(to, without(to.Aliases, from.Aliases)))
 	for _, text := range without(from.Aliases, to.Aliases) {
 		field, alias, _ := strings.Cut(text, "=")
-		all = append(all, fmt.Sprintf("an event with only %s now adds nothing to %s, even if it settles a hold", alias, field))
+		p.warn("alias", "an event with only %s now adds nothing to %s, even if it settles a hold", alias, field)
 	}
-	all = append(all, without(ConditionWarnings(to), ConditionWarnings(from))...)
+	p.warnOfEach("where", without(conditionWarnings(to), conditionWarnings(from)))
 	old, now := query.Canonical(from.Where), query.Canonical(to.Where)
 	for _, dropped := range without(old, now) {
-		all = append(all, fmt.Sprintf("the condition %q no longer applies, because a change replaces all conditions; "+
-			"to keep it, list it too", dropped))
+		p.warn("where", "the condition %q no longer applies, because a change replaces all conditions; to keep it, list it too", dropped)
 	}
 	// Even dropping a condition can exclude events, because several values for one field mean "one of these".
 	if len(now) > 0 && len(without(now, old))+len(without(old, now)) > 0 {
-		all = append(all, "an event that doesn't meet the new conditions is free, even if it settles a hold. "+
+		p.warn("where", "an event that doesn't meet the new conditions is free, even if it settles a hold. "+
 			"With a limit on this meter, it gets 422, or a final refusal if it's already on its way")
 	}
-	return all
 }
 
-// AliasWarnings returns a sentence for each of a meter's new aliases, which an existing schema doesn't check.
-func AliasWarnings(m *oncelog.Meter, aliases []string) (all []string) {
+// aliasWarnings returns a sentence for each of a meter's new aliases, which an existing schema doesn't check.
+func aliasWarnings(m *oncelog.Meter, aliases []string) (all []string) {
 	for _, text := range aliases {
 		if field, alias, _ := strings.Cut(text, "="); field == m.Sum {
 			all = append(all, fmt.Sprintf("a negative amount in %s %s, and schemas ignore aliases; give it the same rule as %s",
@@ -82,8 +79,8 @@ func AliasWarnings(m *oncelog.Meter, aliases []string) (all []string) {
 	return all
 }
 
-// ConditionWarnings returns a sentence for each condition on an amount that has two names, of which it only reads one.
-func ConditionWarnings(m *oncelog.Meter) (all []string) {
+// conditionWarnings returns a sentence for each condition on an amount that has two names, of which it only reads one.
+func conditionWarnings(m *oncelog.Meter) (all []string) {
 	for _, condition := range query.Canonical(m.Where) {
 		for _, text := range m.Aliases {
 			read, other, _ := strings.Cut(text, "=")

@@ -1,2 +1,5 @@
-// Package preview estimates what a new retention rule, schema or meter would do to a cluster's events. It only reads.
+// Package preview works out what a change to a cluster's definitions would do. It only reads.
+//
+// "oncelog apply" and the single commands share one planner for each kind of change: [Cluster.Rule], [Schema], [Cluster.NewMeter],
+// [Cluster.Change] and [Keep]. They only differ in how they show a [Plan], and in how they ask before a loss.
 package preview

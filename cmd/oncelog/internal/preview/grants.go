@@ -11,23 +11,29 @@ import (
 	"github.com/oncelog/oncelog/internal/english"
 )
 
-// GrantFindings describes the stored grants that a new balance wouldn't count. Each text is "" if there are none.
-type GrantFindings struct {
-	// LeftOut is a warning about the grants up to the balance's position.
-	LeftOut string
-	// Faulty describes the recent events that aren't valid grants, as in "2 of 10 recent grants, such as ...".
-	Faulty string
-}
-
-// Grants compares a valid balance that has a position with the events of its topic of grants.
-func Grants(ctx context.Context, log *client.Client, m *oncelog.Meter, topics []oncelog.TopicStats) (f GrantFindings, err error) {
-	i := slices.IndexFunc(topics, func(t oncelog.TopicStats) bool { return t.Topic == m.Grants })
-	if i < 0 {
-		return f, nil
+// planGrants compares a new balance with the stored events of its topic of grants.
+func (c *Cluster) planGrants(ctx context.Context, p *MeterPlan, m *oncelog.Meter) error {
+	topic := slices.IndexFunc(c.Stats.Topics, func(t oncelog.TopicStats) bool { return t.Topic == m.Grants })
+	// Without a position, the topic must be new.
+	if topic < 0 || m.After == nil {
+		return nil
 	}
-	f.LeftOut = describeLeftOut(ctx, log, topics[i], *m.After)
-	f.Faulty, err = describeFaulty(ctx, log, m)
-	return f, err
+	if leftOut := describeLeftOut(ctx, c.Log, c.Stats.Topics[topic], *m.After); leftOut != "" {
+		p.warn("after", "%s", leftOut)
+	}
+	faulty, err := describeFaulty(ctx, c.Log, m)
+	if faulty == "" {
+		return err
+	}
+	// A node only rejects what the oldest balance of a topic can't count.
+	oldest := slices.IndexFunc(c.Meters, func(other oncelog.MeterStatus) bool { return other.Grants == m.Grants })
+	if oldest >= 0 && c.Meters[oldest].Name != m.Name {
+		p.warn("grants", "it would skip %s", faulty)
+		return err
+	}
+	p.Loss = true
+	p.Rejected = faulty
+	return err
 }
 
 func describeLeftOut(ctx context.Context, log *client.Client, topic oncelog.TopicStats, after uint64) string {

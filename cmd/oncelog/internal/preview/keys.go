@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -14,14 +15,33 @@ import (
 	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
-// PinnedKeys returns a warning if a date in the future will keep a new rule from letting the existing keys expire, or "".
-// ruleOf is as in [Rule].
-func PinnedKeys(
-	ctx context.Context, log *client.Client, rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule,
-) string {
-	if rule.KeepKeys == 0 {
-		return ""
+// planKeys explains what a rule's keep-keys means for retries, and names the meters that it affects.
+func (c *Cluster) planKeys(ctx context.Context, p *RulePlan, rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule) {
+	p.Notes = append(p.Notes, "Keys can expire after "+cli.AgeInWords(rule.KeepKeys)+". An event that is dated that far back "+
+		"can then be rejected, and a retry with a new timestamp is stored again.")
+	if warning := pinnedKeys(ctx, c.Log, rule, ruleOf); warning != "" {
+		p.warn("keep-keys", "%s", warning)
 	}
+	if c.MetersErr != nil {
+		p.warn("keep-keys", "meters may count such a retry twice, but listing them has failed (%v)", c.MetersErr)
+	}
+	var affected []string
+	for _, m := range c.Meters {
+		if reaches(rule, ruleOf, m.Topics) {
+			affected = append(affected, m.Name)
+		}
+		if m.IsBalance() && ruleOf(m.Grants) == rule {
+			p.Notes = append(p.Notes, fmt.Sprintf("The topic %q keeps all its keys, because it has the grants of %s.", m.Grants, m.Name))
+		}
+	}
+	if len(affected) > 0 {
+		p.warn("keep-keys", "once a key has expired, these meters count a retry with a new timestamp twice: %s. "+
+			"For billed usage, keep keys for at least 35 days.", strings.Join(affected, ", "))
+	}
+}
+
+// pinnedKeys returns a warning if a date in the future will keep a new rule from letting the existing keys expire, or "".
+func pinnedKeys(ctx context.Context, log *client.Client, rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule) string {
 	dates, err := log.FutureDates(ctx, rule.Topic)
 	if err != nil {
 		return fmt.Sprintf("an event that is dated in the future would keep the existing keys, but looking for one has failed (%v)", err)
@@ -40,11 +60,11 @@ func PinnedKeys(
 	return warning
 }
 
-// KeyWarnings returns a sentence for each existing rule that lets keys expire in the topics that a meter gains.
-func KeyWarnings(rules []oncelog.RetentionRule, from, to oncelog.TopicPatterns) (all []string) {
+// keyWarnings returns a sentence for each existing rule that lets keys expire in the topics that a meter gains.
+func keyWarnings(rules []oncelog.RetentionRule, from, to oncelog.TopicPatterns) (all []string) {
 	ruleOf, added := ruleset.Finder(rules), TopicsBeyond(to, from)
 	for _, rule := range rules {
-		if rule.KeepKeys > 0 && len(added) > 0 && Reaches(rule, ruleOf, added) {
+		if rule.KeepKeys > 0 && len(added) > 0 && reaches(rule, ruleOf, added) {
 			all = append(all, fmt.Sprintf("the keys of %s can expire after %s, and a retry with a new timestamp then counts twice",
 				rule.Topic, cli.AgeInWords(rule.KeepKeys)))
 		}

@@ -15,6 +15,37 @@ import (
 // maxTopics is how many of a meter's topics are examined one by one. A prefix can select thousands.
 const maxTopics = 50
 
+// CheckMeter returns why a node would reject a definition. It's lenient unless the meter is new, because an existing one may
+// have its keep from the cluster, or conditions that an earlier version has accepted.
+func CheckMeter(m oncelog.Meter, isNew bool) error {
+	if err := m.Validate(); err != nil {
+		return err
+	}
+	if !isNew && m.Keep == "" && m.Window != "" {
+		m.Keep = "1d" // stands for the existing one
+	}
+	if _, err := planOf(&m); err != nil {
+		return err
+	}
+	if doubts := query.MeterDoubts(&m); isNew && len(doubts) > 0 {
+		return AsError(doubts[0])
+	}
+	return nil
+}
+
+// AsError returns a doubt that prevents a definition.
+func AsError(doubt oncelog.Warning) error {
+	return &query.Error{Parameter: doubt.Parameter, Value: doubt.Value, Detail: doubt.Detail}
+}
+
+func planOf(m *oncelog.Meter) (*query.MeterPlan, error) {
+	zone, err := query.LoadZone(m.Zone)
+	if err != nil {
+		return nil, err
+	}
+	return query.NewMeterPlan(m, zone)
+}
+
 // CheckFields returns an [oncelog.ErrInvalidQuery] if a node would reject a meter because of a misspelled field. from is nil
 // for a new meter.
 func CheckFields(ctx context.Context, log *client.Client, from, to *oncelog.Meter) error {
@@ -24,17 +55,44 @@ func CheckFields(ctx context.Context, log *client.Client, from, to *oncelog.Mete
 	return err
 }
 
-// Meter returns the warnings that a query for a meter's newest events gets, such as for a field that none has. They must not
+// MeterPlan is what a new meter would do. It's a loss if the nodes would start to reject grants.
+type MeterPlan struct {
+	Plan
+	// Rejected describes the grants of a loss, as in "2 of 10 recent grants, such as ...".
+	Rejected string
+}
+
+// NewMeter plans a new meter. An error means that it couldn't try a balance's grants, and the plan has everything else.
+func (c *Cluster) NewMeter(ctx context.Context, m *oncelog.Meter) (p MeterPlan, err error) {
+	p.warnOfEach("alias", aliasWarnings(m, m.Aliases))
+	p.warnOfEach("where", conditionWarnings(m))
+	p.warnOfEach("topic", keyWarnings(c.Rules, nil, m.Topics))
+	p.warnOfParameters(doubtFields(ctx, c.Log, m, c.Stats.Unique))
+	p.warnOfParameters(doubtRefunds(m, c.Stats.Topics))
+	err = c.planGrants(ctx, &p, m)
+	return p, err
+}
+
+// Change plans a meter's new revision. It's always a loss, because it can skip events.
+func (c *Cluster) Change(ctx context.Context, from, to *oncelog.Meter) Plan {
+	p := Plan{Loss: true}
+	p.warnOfRevision(from, to)
+	p.warnOfEach("topic", keyWarnings(c.Rules, from.Topics, to.Topics))
+	p.warnOfParameters(doubtNewFields(ctx, c.Log, from, to, c.Stats.Unique))
+	return p
+}
+
+// doubtFields returns the warnings that a query for a meter's newest events gets, such as for a field that none has. They must not
 // prevent the meter, because its events may not have arrived yet. newest is the log's last position.
-func Meter(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) (warnings []oncelog.Warning) {
+func doubtFields(ctx context.Context, log *client.Client, m *oncelog.Meter, newest uint64) (warnings []oncelog.Warning) {
 	if totals, err := scanNewest(ctx, log, m, newest); err == nil && totals.Count > 0 { // without events, every name is unknown
 		warnings = totals.Warnings
 	}
 	return withEachTopic(ctx, log, nil, m, warnings)
 }
 
-// Change is like [Meter] for a new revision. Its events have arrived, so it also warns of conditions that none of them meets.
-func Change(ctx context.Context, log *client.Client, from, to *oncelog.Meter, newest uint64) []oncelog.Warning {
+// doubtNewFields is like doubtFields for a new revision. Its events have arrived, so it also warns of conditions that none of them meets.
+func doubtNewFields(ctx context.Context, log *client.Client, from, to *oncelog.Meter, newest uint64) []oncelog.Warning {
 	newest = lastOf(ctx, log, to.Topics, newest)
 	left, err := scanNewest(ctx, log, to, newest)
 	counted, _ := scanNewest(ctx, log, from, newest)     // without it, there are only more warnings

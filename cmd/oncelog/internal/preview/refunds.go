@@ -92,8 +92,8 @@ func quoted(text string) string {
 	return string(encoded)
 }
 
-// Refunds warns if a new meter may count a stored refund, but not its charge.
-func Refunds(m *oncelog.Meter, topics []oncelog.TopicStats) []oncelog.Warning {
+// doubtRefunds warns if a new meter may count a stored refund, but not its charge.
+func doubtRefunds(m *oncelog.Meter, topics []oncelog.TopicStats) []oncelog.Warning {
 	countsStoredEvents := !m.IsBalance() || m.After != nil
 	if !countsStoredEvents || m.Sum == "" && len(m.Also.Sum) == 0 {
 		return nil

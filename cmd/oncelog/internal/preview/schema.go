@@ -23,49 +23,63 @@ const (
 	searchFactor = 100
 )
 
+// SchemaPlan is what a schema would do. It's a loss if it rejects any checked event, because its publisher would start to fail.
+type SchemaPlan struct {
+	Plan
+	// Newest is the trial on the newest events that the schema would apply to. For a prefix, Older is the trial on the
+	// earlier events of each quiet topic.
+	Newest, Older Trial
+}
+
+// Trial is the result of checking some stored events against a schema.
+type Trial struct {
+	Checked    int
+	Mismatches []Mismatch
+}
+
 // Mismatch is a stored event that a schema would reject.
 type Mismatch struct {
-	*oncelog.Record
-	Problem string
-	// IsOlder means that the event is among the newest of its own topic, but not of all that a prefix selects.
-	IsOlder bool
+	ID             uint64
+	Topic, Problem string
 }
 
-// Schema checks the newest events that the schema of a topic or a prefix would apply to, next to the other schemas. For a
-// prefix, it then checks those of each quiet topic. It calls reject for each event that doesn't match. It returns how many
-// events it has checked in each of the two steps.
-func Schema(
-	ctx context.Context, log *client.Client, name string, compiled *schema.Schema, others []oncelog.Schema, reject func(Mismatch),
-) (newest, older int, err error) {
-	isNew := map[string]bool{name: true}
+// Schema plans the schema of a topic or a prefix, next to the other schemas.
+func Schema(ctx context.Context, log *client.Client, s oncelog.Schema, others []oncelog.Schema) (p SchemaPlan, err error) {
+	compiled, err := schema.Compile(s.Document)
+	if err != nil {
+		return p, err
+	}
+	p.warnOfEach("", cli.NamesOf(schema.Warnings(s.Document), oncelog.Warning.String))
+	isNew := map[string]bool{s.Topic: true}
 	for _, other := range others {
-		isNew[other.Topic] = other.Topic == name
+		isNew[other.Topic] = other.Topic == s.Topic
 	}
-	t := trial{log: log, compiled: compiled, applies: schema.NewTable(isNew).Find, reject: reject, byTopic: make(map[string]int)}
-	if err := t.check(ctx, oncelog.Query{Allowed: oncelog.TopicPatterns{name}}, triedEvents); err != nil {
-		return 0, 0, err
+	t := checker{log: log, compiled: compiled, applies: schema.NewTable(isNew).Find, byTopic: make(map[string]int)}
+	err = t.check(ctx, oncelog.Query{Allowed: oncelog.TopicPatterns{s.Topic}}, triedEvents, &p.Newest)
+	if err == nil && strings.HasSuffix(s.Topic, "*") {
+		err = t.checkEachTopic(ctx, &p.Older)
 	}
-	newest = t.checked
-	if strings.HasSuffix(name, "*") {
-		err = t.checkEachTopic(ctx)
-	}
-	return newest, t.checked - newest, err
+	p.Loss = len(p.Mismatches()) > 0
+	return p, err
 }
 
-// trial checks stored events against a schema.
-type trial struct {
+// Mismatches returns those of both trials.
+func (p SchemaPlan) Mismatches() []Mismatch {
+	return slices.Concat(p.Newest.Mismatches, p.Older.Mismatches)
+}
+
+// checker checks stored events against a schema.
+type checker struct {
 	log      *client.Client
 	compiled *schema.Schema
 	applies  func(topic string) bool
-	reject   func(Mismatch)
-	// checked counts all checked events, and byTopic those of each topic. last is the position of the last one.
-	checked int
+	// byTopic counts the checked events of each topic. last is the position of the last one.
 	byTopic map[string]int
 	last    uint64
 }
 
 // checkEachTopic continues with earlier events, until each topic has had its share.
-func (t *trial) checkEachTopic(ctx context.Context) error {
+func (t *checker) checkEachTopic(ctx context.Context, result *Trial) error {
 	stats, err := t.log.Stats(ctx, oncelog.Linearizable)
 	if err != nil {
 		return err
@@ -79,17 +93,17 @@ func (t *trial) checkEachTopic(ctx context.Context) error {
 		if missing <= 0 {
 			continue
 		}
-		if err := t.check(ctx, oncelog.Query{Topics: []string{s.Topic}, Before: before}, missing); err != nil {
+		if err := t.check(ctx, oncelog.Query{Topics: []string{s.Topic}, Before: before}, missing, result); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// check checks up to most of a query's newest events.
-func (t *trial) check(ctx context.Context, q oncelog.Query, most int) error {
+// check checks up to most of a query's newest events, and adds them to result.
+func (t *checker) check(ctx context.Context, q oncelog.Query, most int, result *Trial) error {
 	q.Order, q.Limit = oncelog.ByIDDescending, searchFactor*most
-	end := t.checked + most
+	end := result.Checked + most
 	for r, err := range t.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
 			return err
@@ -103,12 +117,12 @@ func (t *trial) check(ctx context.Context, q oncelog.Query, most int) error {
 			return err
 		}
 		if len(faults) > 0 {
-			t.reject(Mismatch{Record: &r, Problem: faults[0].Pointer + " " + faults[0].Detail, IsOlder: len(q.Topics) > 0})
+			result.Mismatches = append(result.Mismatches, Mismatch{r.ID, r.Topic, faults[0].Pointer + " " + faults[0].Detail})
 		}
-		t.checked++
+		result.Checked++
 		t.byTopic[r.Topic]++
 		t.last = r.ID
-		if t.checked == end {
+		if result.Checked == end {
 			break
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -158,20 +159,21 @@ with a new one. So the command also asks before keys can expire sooner.`,
 		if err := rule.Validate(); err != nil {
 			return cli.Usagef("%w", err)
 		}
-		rules, err := log.Retention(ctx)
+		cluster, err := preview.Read(ctx, log)
 		if err != nil {
 			return err
 		}
 		// A deployment must be able to repeat a rule that exists.
-		if err := cli.CheckRuleMinutes(maxAge.Text, keepKeys.Text); err != nil && !hasRule(rules, rule) {
+		if err := cli.CheckRuleMinutes(maxAge.Text, keepKeys.Text); err != nil && !hasRule(cluster.Rules, rule) {
 			return cli.FlagFault(err)
 		}
 		if dryRun {
-			return previewRetention(ctx, c, q.Output, log, rule)
+			return previewRetention(c, q.Output, cluster.Rule(ctx, rule))
 		}
-		mayRemove := describeRule(ctx, c, log, "The rule", rule)
-		warnOfPermanentKeys(c, rules, rule)
-		if err := confirmRule(ctx, c, rules, rule, mayRemove, yes); err != nil {
+		plan := planInTime(ctx, cluster, rule)
+		describeRule(c, "The rule", rule, plan)
+		warnOfPermanentKeys(c, cluster.Rules, rule)
+		if err := confirmRule(ctx, c, plan, yes); err != nil {
 			return err
 		}
 		if err := log.SetRetention(ctx, rule); err != nil {

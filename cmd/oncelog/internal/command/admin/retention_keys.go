@@ -1,17 +1,10 @@
 package admin
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"strings"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
-	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/ruleset"
 )
 
@@ -33,41 +26,6 @@ func checkKeepKeys(r oncelog.RetentionRule) error {
 		return cli.Usagef("--keep-keys must be at least 1m")
 	}
 	return nil
-}
-
-// describeKeys explains what a rule's keep-keys means for retries, and names the meters that it affects.
-func describeKeys(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule) {
-	if rule.KeepKeys == 0 {
-		return
-	}
-	say := func(format string, args ...any) { c.Say("%s", c.Wrap(fmt.Sprintf(format, args...))) }
-	say("Keys can expire after %s. An event that is dated that far back can then be rejected, "+
-		"and a retry with a new timestamp is stored again.", cli.AgeInWords(rule.KeepKeys))
-	meters, metersErr := log.Meters(ctx, oncelog.Linearizable)
-	rules, err := log.Retention(ctx)
-	if err := errors.Join(metersErr, err); err != nil {
-		say("warning: meters may count such a retry twice, but listing them has failed (%v)", err)
-		return
-	}
-	ruleOf := finderWith(rules, rule)
-	counting, cancel := context.WithTimeout(ctx, cli.MaxCounting)
-	defer cancel()
-	if warning := preview.PinnedKeys(counting, log, rule, ruleOf); warning != "" {
-		say("warning: %s.", warning)
-	}
-	var affected []string
-	for _, m := range meters {
-		if preview.Reaches(rule, ruleOf, m.Topics) {
-			affected = append(affected, m.Name)
-		}
-		if m.IsBalance() && ruleOf(m.Grants) == rule {
-			say("The topic %q keeps all its keys, because it has the grants of %s.", m.Grants, m.Name)
-		}
-	}
-	if len(affected) > 0 {
-		say("warning: these meters would count such a retry twice: %s. For billed usage, keep keys for at least 35 days.",
-			strings.Join(affected, ", "))
-	}
 }
 
 // warnOfPermanentKeys warns if a rule replaces one with keep-keys, because the flag is easy to forget.

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/oncelog/oncelog"
@@ -14,24 +15,20 @@ import (
 )
 
 // previewRetention shows what a rule would remove now.
-func previewRetention(
-	ctx context.Context, c *console.Console, output string, log *client.Client, rule oncelog.RetentionRule,
-) error {
-	all, err := excessOf(ctx, log, rule)
-	if err != nil {
-		return err
+func previewRetention(c *console.Console, output string, plan preview.RulePlan) error {
+	if plan.Err != nil {
+		return plan.Err
 	}
-	defer describeKeys(ctx, c, log, rule)
-	defer warnOfEndingHistories(ctx, c, log, rule)
+	defer sayRisks(c, plan)
 	if output == cli.OutputJSON {
-		return c.PrintJSON(json.Marshal(map[string]any{"dry_run": true, "topics": all}))
+		return c.PrintJSON(json.Marshal(map[string]any{"dry_run": true, "topics": plan.Topics}))
 	}
-	if len(all) == 0 {
+	if len(plan.Topics) == 0 {
 		c.Print("The rule would remove no events now.")
 		return nil
 	}
 	t := c.NewTable("topic", "events", "would remove")
-	for _, e := range all {
+	for _, e := range plan.Topics {
 		t.AppendRow([]any{e.Topic, console.Number(e.Retained), console.Number(e.Events)})
 	}
 	t.Render()
@@ -39,42 +36,65 @@ func previewRetention(
 	return nil
 }
 
-// warnOfEndingHistories names the balances whose events a rule removes, now or later. If it can't tell, it says
-// nothing, because a rule may be urgent.
-func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule) {
-	meters, err := log.Meters(ctx, oncelog.Stale)
-	if err != nil || len(meters) == 0 || rule.Forever {
-		return
-	}
-	rules, err := log.Retention(ctx)
-	if err != nil {
-		return
-	}
-	ruleOf := finderWith(rules, rule)
-	for _, m := range meters {
-		if !m.IsBalance() || !preview.Reaches(rule, ruleOf, m.AllTopics()) {
-			continue
-		}
-		c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
-			"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
-		if !m.Protected {
-			c.Say("this protects it against removal:")
-			c.Say("  %s", cli.MeterCommand("change", m.Name, "--protect"))
-		}
-	}
+// planInTime plans a rule, but doesn't count for long, because the rule may be urgent.
+func planInTime(ctx context.Context, cluster *preview.Cluster, rule oncelog.RetentionRule) preview.RulePlan {
+	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+	defer cancel()
+	return cluster.Rule(ctx, rule)
 }
 
-// finderWith returns what finds a topic's rule once a new rule is set. It changes rules.
-func finderWith(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) func(string) oncelog.RetentionRule {
-	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
-	return ruleset.Finder(append(others, rule))
+// describeRule reports what a rule would do, in a sentence that begins with subject.
+func describeRule(c *console.Console, subject string, rule oncelog.RetentionRule, plan preview.RulePlan) {
+	effect := plan.Effect("would remove")
+	if rule.MaxAge > 0 {
+		effect = fmt.Sprintf("keeps events for %s, and %s", cli.AgeInWords(rule.MaxAge), effect)
+	}
+	if !rule.Forever {
+		c.Say("%s", c.Wrap(subject+" "+effect+"."))
+	}
+	sayRisks(c, plan)
 }
 
-// excessOf returns the topics that exceed a rule.
-func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRule) ([]preview.Excess, error) {
-	rules, err := log.Retention(ctx)
-	if err != nil {
-		return nil, err
+func sayRisks(c *console.Console, plan preview.RulePlan) {
+	for _, note := range plan.Notes {
+		c.Say("%s", c.Wrap(note))
 	}
-	return preview.Rule(ctx, log, rule, finderWith(rules, rule))
+	plan.SayWarnings(c)
+}
+
+// confirmRule asks before a rule removes events or lets keys expire. A rule that is at most as strict as the current
+// rules needs no answer, so that a deployment can repeat it.
+func confirmRule(ctx context.Context, c *console.Console, plan preview.RulePlan, yes bool) error {
+	asking := cli.Confirmation{Yes: yes}
+	switch mayRemove := len(plan.Topics) > 0 || plan.Err != nil; {
+	case plan.ExpiresKeys:
+		return asking.Confirm(ctx, c, "Expired keys can't be brought back.")
+	case plan.Loss && mayRemove:
+		return asking.Confirm(ctx, c, "Removed events can't be brought back.")
+	}
+	return nil
+}
+
+// confirmRemoval describes the rule that takes over when a topic's rule is removed, and asks as if that rule were set.
+func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client, topic string, yes bool) error {
+	cluster, err := preview.Read(ctx, log)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(cluster.Rules, func(r oncelog.RetentionRule) bool { return r.Topic == topic })
+	if i < 0 {
+		return nil // the removal reports that
+	}
+	removed := cluster.Rules[i]
+	others := slices.Delete(slices.Clone(cluster.Rules), i, i+1)
+	next := ruleset.Finder(others)(topic)
+	if next == (oncelog.RetentionRule{}) || next.Resting {
+		return nil
+	}
+	next.Topic, next.Literal = removed.Topic, removed.Literal // so only the removed rule's topics count
+	plan := planInTime(ctx, cluster, next)
+	// A misspelled name may be the very reason for the removal.
+	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(w preview.Warning) bool { return w.Key == preview.NameKey })
+	describeRule(c, "The more general rule", next, plan)
+	return confirmRule(ctx, c, plan, yes)
 }

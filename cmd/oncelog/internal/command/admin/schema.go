@@ -176,14 +176,17 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	if err := validator.Vet(s.Document); err != nil {
 		return err
 	}
-	warnings := validator.Warnings(s.Document)
-	for _, w := range warnings {
-		c.Say("warning: %s", w)
-	}
-	checked, mismatches, older, err := trySchema(ctx, cli.ForPreview(c, o.Output), log, s)
+	others, err := log.Schemas(ctx)
 	if err != nil {
 		return err
 	}
+	plan, err := preview.Schema(ctx, log, s, others)
+	if err != nil {
+		return err
+	}
+	plan.SayWarnings(c)
+	showMismatches(cli.ForPreview(c, o.Output), plan.Mismatches())
+	checked, mismatches, older := plan.Newest.Checked, len(plan.Newest.Mismatches), len(plan.Older.Mismatches)
 	// A quiet topic's events may be years old, so they must not stop a script.
 	if older > 0 {
 		c.Say("warning: the schema would have rejected %s of quiet topics; check that their publishers have changed",
@@ -210,7 +213,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 		return err
 	}
 	if o.Output == cli.OutputJSON {
-		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending, Warnings: warnings}
+		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending, Warnings: validator.Warnings(s.Document)}
 		return c.PrintJSON(wire.AppendSchemaChange(nil, change))
 	}
 	c.Print("the schema of %s is set", s.Topic)
@@ -218,30 +221,11 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	return nil
 }
 
-// trySchema checks the newest events that a schema would apply to, and shows the first that don't
-// match. Only older counts the events that are [preview.Mismatch.IsOlder].
-func trySchema(
-	ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema,
-) (checked, mismatches, older int, err error) {
-	compiled, err := validator.Compile(s.Document)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	others, err := log.Schemas(ctx)
-	if err != nil {
-		return 0, 0, 0, err
-	}
+// showMismatches shows the first events that a schema would reject.
+func showMismatches(c *console.Console, all []preview.Mismatch) {
 	out := cli.NewRows(c, cli.OutputTable, "id", "topic", "problem")
-	defer out.Flush()
-	checked, _, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r preview.Mismatch) {
-		if r.IsOlder {
-			older++
-		} else {
-			mismatches++
-		}
-		if mismatches+older <= cli.Screenful {
-			out.AddRow(r.ID, r.Topic, r.Problem)
-		}
-	})
-	return checked, mismatches, older, err
+	for _, m := range all[:min(len(all), cli.Screenful)] {
+		out.AddRow(m.ID, m.Topic, m.Problem)
+	}
+	out.Flush()
 }

@@ -145,11 +145,8 @@ func (o *changeOptions) try(
 }
 
 func warnOfRevision(ctx context.Context, c *console.Console, log *client.Client, from, to *oncelog.Meter) {
-	sayEachWarning(c, preview.ChangeWarnings(from, to))
-	warnOfKeys(ctx, c, log, from.Topics, to.Topics)
-	if stats, err := log.Stats(ctx, oncelog.Linearizable); err == nil {
-		sayWarnings(c, preview.Change(ctx, log, from, to, stats.Unique))
-	}
+	cluster, _ := preview.Read(ctx, log) // an error only costs some warnings
+	cluster.Change(ctx, from, to).SayWarnings(c)
 }
 
 // change returns the request for the flags.
@@ -225,17 +222,5 @@ func sayLastChange(c *console.Console, m *oncelog.MeterStatus, position uint64) 
 	if last := m.Revisions[len(m.Revisions)-1]; last.After >= position {
 		c.Say("%s was changed after position %d; this lists its revisions:", m.Name, last.After)
 		c.Say("  %s", cli.MeterCommand("change", m.Name))
-	}
-}
-
-// warnOfKeys warns if keys can expire in the topics that a meter gains.
-func warnOfKeys(ctx context.Context, c *console.Console, log *client.Client, from, to oncelog.TopicPatterns) {
-	rules, _ := log.Retention(ctx) // an error only costs the warning
-	sayEachWarning(c, preview.KeyWarnings(rules, from, to))
-}
-
-func sayEachWarning(c *console.Console, warnings []string) {
-	for _, warning := range warnings {
-		c.Say("%s", c.Wrap("warning: "+warning))
 	}
 }

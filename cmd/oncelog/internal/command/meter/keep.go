@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -58,27 +56,22 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	if err != nil {
 		return err
 	}
-	plan, keep, err := parseKeep(&m.Meter, text)
+	plan, err := preview.Keep(ctx, log, &m, text)
 	if err != nil {
-		return err
+		return cli.Usagef("%w", err)
 	}
 	// A deployment must be able to repeat the current duration.
 	current, _ := query.ParseDuration(m.Keep) // "" gives 0
-	if err := cli.CheckKeepMinutes(&m.Meter, text); err != nil && keep != current {
+	if err := cli.CheckKeepMinutes(&m.Meter, text); err != nil && plan.Duration != current {
 		return cli.Usagef("%w", err)
 	}
-	lost, err := countExpiring(ctx, log, &m, plan, keep)
-	switch {
-	case o.DryRun && err != nil:
-		return err
-	case o.DryRun:
-		return o.showDryRun(c, name, keep, lost)
-	case keep > 0:
-		c.Say("%s", c.Wrap(describeKeep(name, keep, lost, err)))
+	if o.DryRun {
+		return o.showDryRun(c, name, plan)
 	}
-	mayRemove := lost.windows > 0 || err != nil
-	// While a restore has paused the meter, it keeps all rows.
-	if mayRemove && (m.Paused || preview.IsTighter(current, keep)) {
+	if plan.Duration > 0 {
+		c.Say("%s", c.Wrap(describeKeep(name, plan)))
+	}
+	if mayRemove := plan.Windows > 0 || plan.Err != nil; plan.Loss && mayRemove {
 		if err := o.Confirm(ctx, c, "Removed rows can't be brought back."); err != nil {
 			return err
 		}
@@ -95,72 +88,20 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	return nil
 }
 
-// parseKeep parses a new keep for a meter, whose plan it also returns.
-func parseKeep(m *oncelog.Meter, text string) (*query.MeterPlan, time.Duration, error) {
-	zone, err := query.LoadZone(m.Zone)
-	if err != nil {
-		return nil, 0, err
-	}
-	plan, err := query.NewMeterPlan(m, zone)
-	if err != nil {
-		return nil, 0, err
-	}
-	keep, err := plan.ParseKeep(text)
-	if err != nil {
-		return nil, 0, cli.Usagef("%w", err)
-	}
-	return plan, keep, nil
+func describeKeep(name string, plan preview.KeepPlan) string {
+	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(plan.Duration), plan.Effect())
 }
 
-// expiring is what a keep would remove now.
-type expiring struct{ windows, events uint64 }
-
-// countExpiring goes by this machine's clock. After a shutdown, the cluster removes the same windows later.
-func countExpiring(
-	ctx context.Context, log *client.Client, m *oncelog.MeterStatus, plan *query.MeterPlan, keep time.Duration,
-) (expiring, error) {
-	if keep == 0 {
-		return expiring{}, nil
-	}
-	if !m.Ready {
-		return expiring{}, whyNotReady(m)
-	}
-	counting, cancel := context.WithTimeout(ctx, cli.MaxCounting)
-	defer cancel()
-	totals, err := log.MeterTotals(counting, m.Name, oncelog.MeterQuery{Ungrouped: true}, oncelog.Linearizable)
-	var lost expiring
-	horizon := time.Now().Add(-keep)
-	for _, row := range totals.Rows {
-		if !plan.WindowEnd(row.Window).After(horizon) {
-			lost.windows++
-			lost.events += row.Count
-		}
-	}
-	return lost, err
-}
-
-func describeKeep(name string, keep time.Duration, lost expiring, countErr error) string {
-	effect := "removes no windows now"
+func (o *keepOptions) showDryRun(c *console.Console, name string, plan preview.KeepPlan) error {
 	switch {
-	case countErr != nil:
-		effect = fmt.Sprintf("may remove windows now, but counting them has failed (%v)", countErr)
-	case lost.windows > 0:
-		effect = fmt.Sprintf("would permanently remove up to %s with the totals of %s",
-			english.Count(lost.windows, "window"), english.Count(lost.events, "event"))
-	}
-	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(keep), effect)
-}
-
-func (o *keepOptions) showDryRun(c *console.Console, name string, keep time.Duration, lost expiring) error {
-	switch {
+	case plan.Err != nil:
+		return plan.Err
 	case o.Output == cli.OutputJSON:
-		return console.WriteJSON(c.Out, map[string]any{
-			"dry_run": true, "meter": name, "windows": lost.windows, "events": lost.events,
-		})
-	case keep == 0:
+		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": name, "windows": plan.Windows, "events": plan.Events})
+	case plan.Duration == 0:
 		c.Print("No more rows of %s would expire.", name)
 	default:
-		c.Print("%s", c.Wrap(describeKeep(name, keep, lost, nil)))
+		c.Print("%s", c.Wrap(describeKeep(name, plan)))
 	}
 	return nil
 }

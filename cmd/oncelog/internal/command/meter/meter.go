@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -290,7 +289,6 @@ removed balance back, or replaces one without a pause. Use the position that
 		if err := checkIfNew(ctx, log, &m); err != nil {
 			return err
 		}
-		sayEachWarning(c, slices.Concat(preview.AliasWarnings(&m, m.Aliases), preview.ConditionWarnings(&m)))
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
@@ -325,22 +323,15 @@ func checkDefinition(m *oncelog.Meter) error {
 	if err := withChangeFlags((&oncelog.MeterChange{Aliases: m.Aliases}).Validate()); err != nil {
 		return err
 	}
-	if err := m.Validate(); err != nil {
+	err := preview.CheckMeter(*m, true)
+	if bad, ok := errors.AsType[*query.Error](err); ok {
+		if bad.Parameter == "aliases" {
+			bad.Parameter = "alias"
+		}
+		return cli.FlagFault(bad)
+	}
+	if err != nil {
 		return cli.Usagef("%w", err)
-	}
-	zone, err := query.LoadZone(m.Zone)
-	if err != nil {
-		return cli.FlagFault(err)
-	}
-	_, err = query.NewMeterPlan(m, zone)
-	if bad, ok := errors.AsType[*query.Error](err); ok && bad.Parameter == "aliases" {
-		bad.Parameter = "alias"
-	}
-	if err != nil {
-		return cli.FlagFault(err)
-	}
-	if doubts := query.MeterDoubts(m); len(doubts) > 0 {
-		return cli.Usagef("%s", cli.WarningText(doubts[0]))
 	}
 	return nil
 }
@@ -367,24 +358,17 @@ func checkSum(field string) error {
 	return &query.Error{Parameter: "sum", Value: field, Detail: detail}
 }
 
-func mayHaveEventsAfter(ctx context.Context, log *client.Client, position uint64) bool {
-	stats, err := log.Stats(ctx, oncelog.Linearizable)
-	return err != nil || stats.Unique > position
-}
-
-// warnOfGrants warns of the stored grants that a balance with a position doesn't count. The balance exists, so an error
-// only costs the warning.
-func warnOfGrants(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter) {
-	stats, err := log.Stats(ctx, oncelog.Linearizable)
-	if err != nil {
-		return
+// warnOfNewMeter shows the plan of a meter that has just been created. It exists, so an error only costs some warnings.
+func warnOfNewMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter) {
+	cluster, _ := preview.Read(ctx, log)
+	if m.After != nil && (cluster.StatsErr != nil || cluster.Stats.Unique > *m.After) {
+		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
+			"and erased events don't count; compare both balances before you switch"))
 	}
-	grants, _ := preview.Grants(ctx, log, m, stats.Topics)
-	if grants.LeftOut != "" {
-		c.Say("%s", c.Wrap("warning: "+grants.LeftOut))
-	}
-	if grants.Faulty != "" {
-		c.Say("%s", c.Wrap("warning: nodes may now reject new grants, because the balance can't count "+grants.Faulty))
+	plan, _ := cluster.NewMeter(ctx, m)
+	plan.SayWarnings(c)
+	if plan.Loss {
+		c.Say("%s", c.Wrap("warning: nodes may now reject new grants, because the balance can't count "+plan.Rejected))
 	}
 }
 
@@ -396,12 +380,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	}
 	warnOfAnotherKeep(c, m, &status)
 	sayMeterWarning(c, &status)
-	if m.After != nil && mayHaveEventsAfter(ctx, log, *m.After) {
-		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
-			"and erased events don't count; compare both balances before you switch"))
-	}
-	if m.After != nil {
-		warnOfGrants(ctx, c, log, m)
+	if status.Revisions == nil { // After a change, this definition no longer applies.
+		warnOfNewMeter(ctx, c, log, m)
 	}
 	if !status.Ready {
 		told := time.Now()
@@ -428,11 +408,5 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	}, pointerTo(ctx, log, oncelog.Linearizable))
 	sayWhatABalanceLacks(c, &status)
 	sayLastChange(c, &status, 0)
-	warnOfKeys(ctx, c, log, nil, status.Topics)
-	sayWarnings(c, preview.Meter(ctx, log, &status.Meter, status.Earlier))
-	if status.Revisions == nil { // A changed meter has counted its earlier events with other conditions.
-		topics, _ := log.Topics(ctx) // an error only costs the warning
-		sayWarnings(c, preview.Refunds(m, topics))
-	}
 	return nil
 }

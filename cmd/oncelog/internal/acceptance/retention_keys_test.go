@@ -60,8 +60,8 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--max-age 1d --keep-keys 7d":    "name a topic",
 		"a --forever --keep-keys 7d":     "not both",
-		"a --keep-keys 7d":               "needs --max-age",
-		"a --max-age 8d --keep-keys 7d":  "at least as long",
+		"a --keep-keys 7d":               "must have --max-age, --max-events",
+		"a --max-age 8d --keep-keys 7d":  "--keep-keys must be at least --max-age",
 		"a --max-age 1s --keep-keys 59s": "at least 1m",
 	} {
 		require.Contains(t, said(cli.ExitUsage, "retention set --yes "+flags), want)

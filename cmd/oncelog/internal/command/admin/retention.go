@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -147,9 +148,6 @@ with a new one. So the command also asks before keys can expire sooner.`,
 		if rule.Topic, err = topicOf(args); err != nil {
 			return err
 		}
-		if err := checkKeepKeys(rule); err != nil {
-			return err
-		}
 		if (rule == oncelog.RetentionRule{Topic: rule.Topic}) {
 			return cli.Usagef("give a limit: --max-age, --max-events or --max-bytes; or --forever")
 		}
@@ -157,7 +155,7 @@ with a new one. So the command also asks before keys can expire sooner.`,
 			return cli.Usagef("give a limit or --forever, not both")
 		}
 		if err := rule.Validate(); err != nil {
-			return cli.Usagef("%w", err)
+			return cli.Usagef("%s", ruleFlags.Replace(err.Error()))
 		}
 		cluster, err := preview.Read(ctx, log)
 		if err != nil {
@@ -194,6 +192,10 @@ with a new one. So the command also asks before keys can expire sooner.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
 	return cmd
 }
+
+// ruleFlags translates the API's names for a rule's fields.
+var ruleFlags = strings.NewReplacer("/keep_keys_seconds", "--keep-keys", "max_age_seconds", "--max-age",
+	"max_events", "--max-events", "max_bytes or forever", "--max-bytes or --forever", "a whole number of at least 60", "at least 1m")
 
 // hasRule reports whether a rule exists, even if it's paused.
 func hasRule(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/ruleset"
@@ -60,6 +61,16 @@ func sayRisks(c *console.Console, plan preview.RulePlan) {
 		c.Say("%s", c.Wrap(note))
 	}
 	plan.SayWarnings(c)
+}
+
+// warnOfPermanentKeys warns if a rule replaces one with keep-keys, because the flag is easy to forget.
+func warnOfPermanentKeys(c *console.Console, rules []oncelog.RetentionRule, rule oncelog.RetentionRule) {
+	if rule.KeepKeys > 0 || rule.Forever || rule.Topic == "" {
+		return
+	}
+	if keep := ruleset.Finder(rules)(rule.Topic).KeepKeys; keep > 0 {
+		c.Say("%s", c.Wrap("warning: these keys will no longer expire, unless you add --keep-keys "+flagtype.DurationText(keep)))
+	}
 }
 
 // confirmRule asks before a rule removes events or lets keys expire. A rule that is at most as strict as the current

@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 func TestTheAdvertisedAddressIsOneThatOthersReach(t *testing.T) {
@@ -74,7 +76,7 @@ func TestANodeFollowsItsName(t *testing.T) {
 		require.NoError(t, b.SetCluster("c"))
 		await(t, a, "the new address", func(members []Member) bool {
 			return slices.ContainsFunc(members, func(m Member) bool {
-				return m.GossipAddr == b.Addr() && m.Status == Alive && m.ClusterID == "c"
+				return m.GossipAddr == b.Addr() && m.Status == oncelog.Alive && m.ClusterID == "c"
 			})
 		})
 		awaitStatuses(t, b, "a=alive b=alive")
@@ -118,7 +120,7 @@ func TestANodeOnlyMovesOnceProbesStop(t *testing.T) {
 		probed.Store(&longAgo)
 		await(t, a, "the new address", func(members []Member) bool {
 			return slices.ContainsFunc(members, func(m Member) bool {
-				return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") && m.Status == Alive
+				return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") && m.Status == oncelog.Alive
 			})
 		})
 	})

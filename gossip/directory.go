@@ -14,16 +14,6 @@ const maxForeign = 16
 // maxInactive limits how many members that failed or left are kept.
 const maxInactive = 64
 
-// Status is another name for [oncelog.Liveness].
-type Status = oncelog.Liveness
-
-// These are the values of Member.Status.
-const (
-	Alive  = oncelog.Alive
-	Failed = oncelog.Failed
-	Left   = oncelog.Left
-)
-
 // Member is a node that gossip knows.
 type Member struct {
 	Meta

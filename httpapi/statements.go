@@ -125,7 +125,7 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 			s.writeReport(w, r, read.format, h.Log, func(out io.Writer) error {
 				if read.format.media == mediaCSV {
 					setHistoryHeaders(w.Header(), &h)
-					return query.WriteHistoryCSVFor(out, &q, h.Lines)
+					return query.WriteHistoryCSV(out, &q, h.Lines)
 				}
 				return wire.WriteHistory(out, &h)
 			})

@@ -25,14 +25,10 @@ type (
 	Group = eval.Group
 	// Reading is what a meter sees in an event.
 	Reading = eval.Reading
-	// Gauge reads events for a meter.
-	Gauge = eval.Gauge
 	// Reversal builds a payload that takes back an event's amounts.
 	Reversal = eval.Reversal
 	// IndexFields turns the values of some fields into hashes, both for events and for conditions.
 	IndexFields = eval.IndexFields
-	// Offset is a zone's offset from UTC after a point in time.
-	Offset = eval.Offset
 	// Selection is a parsed [oncelog.MeterQuery].
 	Selection = eval.Selection
 	// Fold computes the totals of a share of the events, for [Result.Merge].
@@ -41,19 +37,8 @@ type (
 	Result = eval.Result
 )
 
-const (
-	// NoField is not the index of a field.
-	NoField = eval.NoField
-	// MaxIndexFields is how many fields a node can index.
-	MaxIndexFields = eval.MaxIndexFields
-	// MaxColumns is how many fields a node can keep as columns.
-	MaxColumns = eval.MaxColumns
-	// FoldBytes is how much memory a [Fold] uses before it's full.
-	FoldBytes = eval.FoldBytes
-)
-
-// AmountOf returns a count as an amount.
-func AmountOf(count uint64) Amount { return eval.AmountOf(count) }
+// FoldBytes is how much memory a [Fold] uses before it's full.
+const FoldBytes = eval.FoldBytes
 
 // ParseAmount returns the value of a text for which [IsNumeric] is true.
 func ParseAmount(text []byte) (a Amount, ok bool) { return eval.ParseAmount(text) }
@@ -80,9 +65,6 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	return eval.NewMeterPlan(m, zone)
 }
 
-// NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions don't apply.
-func NewGrantPlan(m *oncelog.Meter) (*MeterPlan, error) { return eval.NewGrantPlan(m) }
-
 // NewIndexFields parses fields, which are written as on the left side of a condition.
 func NewIndexFields(names []string) (*IndexFields, error) { return eval.NewIndexFields(names) }
 
@@ -91,9 +73,6 @@ func CheckColumns(names []string) error {
 	_, err := eval.ParseColumns(names)
 	return err
 }
-
-// UsesLists reports whether one of the conditions looks into a list.
-func UsesLists(where []string) bool { return eval.UsesLists(where) }
 
 // WithoutLists returns conditions that mean what these meant before there were conditions for lists: their
 // brackets are part of a name.
@@ -105,14 +84,6 @@ func IsNumeric(text string) bool { return eval.IsNumeric(text) }
 
 // CheckExactNumbers returns an [*Error] if a condition such as customer=1.10 would forget the rows of two groups.
 func CheckExactNumbers(where []string) error { return eval.CheckExactNumbers(where) }
-
-// OffsetsOf returns all offsets that a zone has in the years of valid timestamps, in order.
-func OffsetsOf(zone *time.Location) []Offset { return eval.OffsetsOf(zone) }
-
-// ZoneOf returns the zone with the offsets that [OffsetsOf] has returned.
-func ZoneOf(name string, offsets []Offset) (*time.Location, error) {
-	return eval.ZoneOf(name, offsets)
-}
 
 // CheckAggregate returns an [*Error] unless the aggregation is valid.
 func CheckAggregate(a oncelog.Aggregation) error { return eval.CheckAggregate(a) }

@@ -38,14 +38,9 @@ func WriteStatementCSV(w io.Writer, month string, by []string, rows iter.Seq[onc
 	return nil
 }
 
-// WriteHistoryCSV is like [WriteCSV] for the history of a balance.
-func WriteHistoryCSV(w io.Writer, lines []oncelog.HistoryLine) error {
-	return WriteHistoryCSVFor(w, new(oncelog.HistoryQuery), lines)
-}
-
-// WriteHistoryCSVFor is like [WriteHistoryCSV], but adds the column "uncertain" if q accepts a partial history. So the
-// columns don't change on the day when retention first removes an event. An unknown figure is an empty cell.
-func WriteHistoryCSVFor(w io.Writer, q *oncelog.HistoryQuery, lines []oncelog.HistoryLine) error {
+// WriteHistoryCSV is like [WriteCSV] for the history of a balance. It adds the column "uncertain" if q accepts a partial history,
+// so the columns don't change on the day when retention first removes an event. An unknown figure is an empty cell.
+func WriteHistoryCSV(w io.Writer, q *oncelog.HistoryQuery, lines []oncelog.HistoryLine) error {
 	line := csvLine("id,topic,event_id,timestamp,kind,starts,expires,amount,paid_by_credit,paid_by_allowances,credit,balance,")
 	if q.Partial {
 		line.add("uncertain")

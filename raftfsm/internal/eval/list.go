@@ -34,14 +34,6 @@ func cutIndex(path string) (index int, rest string, ok bool) {
 	return index, rest, err == nil && (digits == "0" || digits[0] > '0')
 }
 
-// UsesLists reports whether one of the conditions looks into a list.
-func UsesLists(where []string) bool {
-	return slices.ContainsFunc(where, func(text string) bool {
-		c, err := ParseCondition(text)
-		return err == nil && c.Field.Origin == InList
-	})
-}
-
 // WithoutLists returns conditions that mean what these meant before there were conditions for lists:
 // their brackets are part of a name.
 func WithoutLists(where []string) []string {

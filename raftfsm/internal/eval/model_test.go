@@ -318,7 +318,8 @@ func FuzzLists(f *testing.F) {
 	f.Add(`{"a":[[1],[2,3]],"a[]":[4],"a[01]":[5]}`, "a[][1]", "3")
 	f.Add(`{"a":[{"b":`, "a[].b", "")
 	f.Fuzz(func(t *testing.T, payload, field, operand string) {
-		if !eval.UsesLists([]string{field}) || strings.ContainsAny(field, "=<>~! ") || !utf8.ValidString(operand) ||
+		parsed, err := eval.ParseCondition(field)
+		if err != nil || parsed.Field.Origin != eval.InList || strings.ContainsAny(field, "=<>~! ") || !utf8.ValidString(operand) ||
 			strings.Count(payload, "[") > 12 { // the model has two paths for each level
 			return
 		}

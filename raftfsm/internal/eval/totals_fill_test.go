@@ -60,7 +60,7 @@ func readMeter(m oncelog.Meter, q oncelog.MeterQuery, records []oncelog.Record) 
 	fold := result.NewFold()
 	for i := range records {
 		if r := new(eval.Reading); gauge.Read(view(&records[i]), r) && selection.Has(r.Window, r.Group) {
-			fold.AddRow(r.Window, r.Group, 1, r.Amount)
+			fold.AddRowWithCells(r.Window, r.Group, 1, r.Amount, nil)
 		}
 	}
 	result.Merge(fold)

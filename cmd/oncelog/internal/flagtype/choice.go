@@ -25,9 +25,6 @@ func ChoiceVarP(flags *pflag.FlagSet, value *string, name, short, text string, a
 	flags.VarP(&choice{value, allowed}, name, short, text+": "+strings.Join(allowed, ", "))
 }
 
-// Allowed returns the values that the flag accepts.
-func (c *choice) Allowed() []string { return c.allowed }
-
 func (c *choice) String() string { return *c.value }
 
 // Type returns the name of the type for the help text.

@@ -142,7 +142,7 @@ func printHistory(c *console.Console, output string, q *oncelog.HistoryQuery, h 
 		_ = wire.WriteHistory(out, h)
 		_ = out.WriteByte('\n')
 	case cli.OutputCSV:
-		_ = query.WriteHistoryCSVFor(out, q, h.Lines)
+		_ = query.WriteHistoryCSV(out, q, h.Lines)
 	default:
 		writeHistoryTable(out, historyRows(q, h), c.Width)
 	}

@@ -34,7 +34,7 @@ func TestFaultsNameTheFieldOfTheAlternativeThatWasMeant(t *testing.T) {
 		{`{"anyOf":[{"required":["b"]},{"required":["c"]}]}`, `{}`, "must match one of the alternatives in anyOf"},
 		// Each alternative fails another const, so either one may have been meant.
 		{`{"anyOf":[{"properties":{"b":{"const":1}}},{"properties":{"c":{"const":1}}}]}`, `{"b":2,"c":2}`, "must match one of the"},
-		// An enum is no tag: the sender may well have meant the first alternative.
+		// An enum isn't a tag: the sender may well have meant the first alternative.
 		{`{"anyOf":[{"properties":{"b":{"enum":[1,2]}}},{"required":["c"]}]}`, `{"b":3}`, "must match one of the"},
 	} {
 		assert.Contains(t, check(t, field(tc[0]), `{"a":`+tc[1]+`}`), "/payload/a "+tc[2])

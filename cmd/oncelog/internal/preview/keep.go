@@ -59,7 +59,7 @@ func (p *KeepPlan) countExpiring(ctx context.Context, log *client.Client, m *onc
 	return err
 }
 
-// Effect says what happens to the meter's rows, as in "removes no windows now".
+// Effect describes what happens to the meter's rows, as in "removes no windows now".
 func (p KeepPlan) Effect() string {
 	switch {
 	case p.Err != nil:

@@ -16,7 +16,7 @@ type Cluster struct {
 	Stats  oncelog.Stats
 	Rules  []oncelog.RetentionRule
 	Meters []oncelog.MeterStatus
-	// StatsErr and MetersErr say why those are missing.
+	// StatsErr and MetersErr are set if those parts are missing.
 	StatsErr, MetersErr error
 }
 

@@ -20,7 +20,7 @@ type RulePlan struct {
 	Plan
 	// ExpiresKeys means that keys could expire sooner.
 	ExpiresKeys bool
-	// Topics are those that would lose events now, unless counting has failed with Err.
+	// Topics lists the topics that would lose events now, unless counting has failed with Err.
 	Topics []Excess
 	Err    error
 	// Notes explain keep-keys.
@@ -66,7 +66,7 @@ func (c *Cluster) Rule(ctx context.Context, rule oncelog.RetentionRule, together
 	return p
 }
 
-// Effect says what happens to the stored events, after a verb such as "removes" or "would remove".
+// Effect describes what happens to the stored events, after a verb such as "removes" or "would remove".
 func (p RulePlan) Effect(verb string) string {
 	const most = 50
 	var events uint64

@@ -71,6 +71,8 @@ func (s shop) createAMeterThatOnlyCountsTheRefund() {
 	s.run("meter remove new --yes", cli.ExitGood)
 	s.run("meter create new -t usage,refund --sum usd --where usd<5", cli.ExitGood, warning)
 	s.run("meter remove new --yes", cli.ExitGood)
+	s.run("meter create new -t batch,refund --sum usd", cli.ExitGood, warning, "add the topic usage")
+	s.run("meter remove new --yes", cli.ExitGood)
 	for _, flags := range []string{"-t refund --where status!=500", "-t usage,refund --where status=200", "-t usage,refund --where status!=500 --grants gift"} {
 		require.NotContains(s, s.run("meter create new --sum usd "+flags, cli.ExitGood), "its charge")
 		s.run("meter remove new --yes", cli.ExitGood)

@@ -93,17 +93,21 @@ func quoted(text string) string {
 }
 
 // doubtRefunds warns if a new meter may count a stored refund, but not its charge.
-func doubtRefunds(m *oncelog.Meter, topics []oncelog.TopicStats) []oncelog.Warning {
-	countsStoredEvents := !m.IsBalance() || m.After != nil
-	if !countsStoredEvents || m.Sum == "" && len(m.Also.Sum) == 0 {
-		return nil
-	}
+func (c *Cluster) doubtRefunds(m *oncelog.Meter) []oncelog.Warning {
 	// A meter with one topic either has no refunds, or is meant to count nothing else.
-	topics = slices.DeleteFunc(slices.Clone(topics), func(t oncelog.TopicStats) bool { return !m.Topics.Match(t.Topic) })
-	if len(topics) < 2 {
+	hasOneTopic := len(m.Topics) == 1 && !strings.HasSuffix(m.Topics[0], "*")
+	countsStoredEvents := !m.IsBalance() || m.After != nil
+	if hasOneTopic || !countsStoredEvents || m.Sum == "" && len(m.Also.Sum) == 0 {
 		return nil
 	}
 	const risk = "if the stored events include refunds, the meter can count one but not its charge, so its sum can be too low; "
+	if topic := c.omittedCharges(m); topic != "" {
+		return []oncelog.Warning{{Detail: risk + "in that case, add the topic " + topic}}
+	}
+	topics := slices.DeleteFunc(slices.Clone(c.Stats.Topics), func(t oncelog.TopicStats) bool { return !m.Topics.Match(t.Topic) })
+	if len(topics) < 2 {
+		return nil
+	}
 	if i := slices.IndexFunc(m.Where, func(condition string) bool { return favorsRefunds(m, condition) }); i >= 0 {
 		const remedy = `in that case, create it without this condition, and add that afterwards with "oncelog meter change"`
 		return []oncelog.Warning{{Parameter: "where", Value: m.Where[i], Detail: risk + remedy}}
@@ -112,6 +116,22 @@ func doubtRefunds(m *oncelog.Meter, topics []oncelog.TopicStats) []oncelog.Warni
 		return []oncelog.Warning{{Parameter: "after", Value: fmt.Sprint(*m.After), Detail: risk + "in that case, choose an earlier position"}}
 	}
 	return nil
+}
+
+// omittedCharges returns a topic whose stored refunds a meter may count without counting that topic, or "". Another meter
+// shows which topics share the usual topic for refunds.
+func (c *Cluster) omittedCharges(m *oncelog.Meter) string {
+	const refunds = "refund"
+	if !m.Topics.Match(refunds) || !slices.ContainsFunc(c.Stats.Topics, func(t oncelog.TopicStats) bool { return t.Topic == refunds }) {
+		return ""
+	}
+	for _, other := range c.Meters {
+		isOmitted := func(t oncelog.TopicStats) bool { return other.Topics.Match(t.Topic) && !m.Topics.Match(t.Topic) }
+		if i := slices.IndexFunc(c.Stats.Topics, isOmitted); i >= 0 && other.Sum == m.Sum && other.Topics.Match(refunds) {
+			return c.Stats.Topics[i].Topic
+		}
+	}
+	return ""
 }
 
 // favorsRefunds reports whether a refund can meet a condition that its charge doesn't. A refund has the opposite amount, and

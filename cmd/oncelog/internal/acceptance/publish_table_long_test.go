@@ -6,7 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,11 +18,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
-
-// importPipe is the command in docs/publish.md that copies a table of events.
-const importPipe = `psql "$URL" -At -v FETCH_COUNT=1000 -c "SELECT row_to_json(e) FROM (SELECT topic, event_id, timestamp, source, payload FROM event_logs ORDER BY id) e" |
-  oncelog publish - --keep-going
-`
 
 // eventLogs has more rows than psql fetches at a time. The updates move their rows to the end of the table's file.
 const eventLogs = `CREATE TABLE event_logs (id serial PRIMARY KEY, topic text, event_id text, timestamp timestamp, source text, payload jsonb);
@@ -39,8 +36,9 @@ func TestAPipeFromPsqlImportsATable(t *testing.T) {
 	for name, file := range map[string]string{"oncelog": program, "psql": postgrestest.Psql(t)} {
 		require.NoError(t, os.Symlink(file, filepath.Join(dir, name)))
 	}
+	importPipe := regexp.MustCompile("(?ms)^psql .*?^```").FindString(pageOfManual(t, "publish.md"))
 	pipe := func() string {
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", importPipe)
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.TrimSuffix(importPipe, "```"))
 		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "URL="+server.URL("postgres"), "ONCELOG_TARGETS="+address)
 		printed, _ := cmd.CombinedOutput()
 		require.Equal(t, cli.ExitFailed, cmd.ProcessState.ExitCode(), "one row is invalid: %s", printed)

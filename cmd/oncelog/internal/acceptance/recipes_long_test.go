@@ -75,11 +75,11 @@ func TestTheRecipeForAnOrdersHistory(t *testing.T) {
 	_, query, _ := strings.Cut(commands, "\nEND\n")
 	_, history, _ := strings.Cut(shown, "\n")
 	r.publish("order.created", "A170", "2026-12-01T10:00Z", `{"order_id": "A170", "replaces": "A17"}`)
-	r.publish("order.created", "7", "2026-12-01T10:00Z", `{"order_id": 7}`)
+	r.publish("order.created", "12000", "2026-12-01T10:00Z", `{"order_id": 12000}`)
 	r.publish("quote", "A17", "2026-12-01T10:00Z", `{"order_id": "A17"}`)
 	require.Equal(t, history, r.good(query))
-	require.Contains(t, r.good(strings.Replace(query, "A17", "7", 1)), `{"order_id":7}`)
-	require.Empty(t, r.good(strings.Replace(query, "A17", "007", 1)))
+	require.Contains(t, r.good(strings.Replace(query, "A17", "12000", 1)), `{"order_id":12000}`)
+	require.Empty(t, r.good(strings.Replace(query, "A17", "12e3", 1)))
 }
 
 // Whatever goes wrong with a download, later runs end with each row stored once, and whole.

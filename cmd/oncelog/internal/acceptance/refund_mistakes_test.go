@@ -61,7 +61,7 @@ func (s shop) createAMeterThatOnlyCountsTheRefund() {
 	s.store("usage", "failed", "2026-12-01", `{"customer":"acme","usd":10,"status":500}`)
 	s.run("refund -t usage --event-id failed --yes", cli.ExitGood)
 
-	const warning = "can count one but not its charge"
+	const warning = "counts the refund in event 3, but not its charge (event 2)"
 	s.run("meter create new -t usage,refund --sum usd --where status!=500", cli.ExitGood, warning)
 	s.run("meter remove new --yes", cli.ExitGood)
 	file := filepath.Join(s.TempDir(), "definitions.toml")
@@ -69,11 +69,7 @@ func (s shop) createAMeterThatOnlyCountsTheRefund() {
 	s.run("apply --dry-run "+file, cli.ExitGood, warning)
 	s.run("meter create new -t usage,refund --sum usd --grants grant --after 2", cli.ExitGood, warning)
 	s.run("meter remove new --yes", cli.ExitGood)
-	s.run("meter create new -t usage,refund --sum usd --where usd<5", cli.ExitGood, warning)
-	s.run("meter remove new --yes", cli.ExitGood)
-	s.run("meter create new -t batch,refund --sum usd", cli.ExitGood, warning, "add the topic usage")
-	s.run("meter remove new --yes", cli.ExitGood)
-	for _, flags := range []string{"-t refund --where status!=500", "-t usage,refund --where status=200", "-t usage,refund --where status!=500 --grants gift"} {
+	for _, flags := range []string{"-t refund", "-t usage,refund --where status=200", "-t usage,refund --where status!=500 --grants gift"} {
 		require.NotContains(s, s.run("meter create new --sum usd "+flags, cli.ExitGood), "its charge")
 		s.run("meter remove new --yes", cli.ExitGood)
 	}

@@ -60,12 +60,17 @@ func TestWarningsAboutRefundsReadNoChargesOfOtherGroups(t *testing.T) {
 	run := func(line string) string {
 		read.Store(0)
 		printed := s.run(line, cli.ExitGood)
-		assert.Less(t, read.Load(), int64(others/4), line)
+		assert.Less(t, read.Load(), int64(others/4), line) // "meter create" reads a sample of 200
 		return printed
 	}
 	const refund = "refund -t usage --yes --event-id "
 
 	require.NotContains(t, run(refund+"c7"), "warning")
+	const create = "meter create new -t usage,refund --sum usd --by customer "
+	require.NotContains(t, run(create), "its charge")
+	s.run("meter remove new --yes", cli.ExitGood)
+	require.Contains(t, run(create+"--where id!=c7"), "but not its charge")
+	s.run("meter remove new --yes", cli.ExitGood)
 
 	require.NotContains(t, run(refund+"a1"), "warning", "the first refund is another customer's")
 	require.NotContains(t, run(refund+"a2"), "warning", "the second refund is another charge's")
@@ -84,4 +89,5 @@ func TestAManualRefundIsRecognizedByItsKeyWhateverItsFields(t *testing.T) {
 	s.store("usage", "b", "2026-12-01", `{"customer":"c","model":"large","usd":5}`)
 	s.store("refund", "a/cancel", "2026-12-01", `{"customer":"c","model":"goodwill","usd":-2}`)
 	require.NotContains(t, s.run("refund -t usage --event-id b --dry-run", cli.ExitGood), "may already refund")
+	require.Contains(t, s.run("meter create new -t usage,refund --sum usd --by model --where model!=large", cli.ExitGood), "but not its charge")
 }

@@ -68,7 +68,7 @@ func (c *Cluster) NewMeter(ctx context.Context, m *oncelog.Meter) (p MeterPlan, 
 	p.warnOfEach("where", conditionWarnings(m))
 	p.warnOfEach("topic", keyWarnings(c.Rules, nil, m.Topics))
 	p.warnOfParameters(doubtFields(ctx, c.Log, m, c.Stats.Unique))
-	p.warnOfParameters(c.doubtRefunds(m))
+	p.warnOfParameters(doubtRefunds(ctx, c.Log, m))
 	err = c.planGrants(ctx, &p, m)
 	return p, err
 }

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -92,53 +94,83 @@ func quoted(text string) string {
 	return string(encoded)
 }
 
-// doubtRefunds warns if a new meter may count a stored refund, but not its charge.
-func (c *Cluster) doubtRefunds(m *oncelog.Meter) []oncelog.Warning {
+// doubtRefunds warns if a new meter counts one of the newest refunds, but not its charge. That happens because a refund only has
+// the fields that the meters needed at the time: without a status, it meets status!=500. An error only costs the warning.
+func doubtRefunds(ctx context.Context, log *client.Client, m *oncelog.Meter) []oncelog.Warning {
 	// A meter with one topic either has no refunds, or is meant to count nothing else.
 	hasOneTopic := len(m.Topics) == 1 && !strings.HasSuffix(m.Topics[0], "*")
-	countsStoredEvents := !m.IsBalance() || m.After != nil
-	if hasOneTopic || !countsStoredEvents || m.Sum == "" && len(m.Also.Sum) == 0 {
+	countsEarlierEvents := !m.IsBalance() || m.After != nil
+	if hasOneTopic || !countsEarlierEvents || m.Sum == "" && len(m.Also.Sum) == 0 {
 		return nil
 	}
-	const risk = "if the stored events include refunds, the meter can count one but not its charge, so its sum can be too low; "
-	if topic := c.omittedCharges(m); topic != "" {
-		return []oncelog.Warning{{Detail: risk + "in that case, add the topic " + topic}}
-	}
-	topics := slices.DeleteFunc(slices.Clone(c.Stats.Topics), func(t oncelog.TopicStats) bool { return !m.Topics.Match(t.Topic) })
-	if len(topics) < 2 {
+	compiled, err := compile(m)
+	if err != nil {
 		return nil
 	}
-	if i := slices.IndexFunc(m.Where, func(condition string) bool { return favorsRefunds(m, condition) }); i >= 0 {
-		const remedy = `in that case, create it without this condition, and add that afterwards with "oncelog meter change"`
-		return []oncelog.Warning{{Parameter: "where", Value: m.Where[i], Detail: risk + remedy}}
-	}
-	if m.After != nil && *m.After > 0 && slices.ContainsFunc(topics, func(t oncelog.TopicStats) bool { return t.LastID > *m.After }) {
-		return []oncelog.Warning{{Parameter: "after", Value: fmt.Sprint(*m.After), Detail: risk + "in that case, choose an earlier position"}}
+	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+	defer cancel()
+	for _, refunds := range newestNegatives(ctx, log, compiled) {
+		if refund, charge := findUncounted(ctx, log, compiled, refunds); charge != 0 {
+			return []oncelog.Warning{{Parameter: "topics", Value: refund.Topic, Detail: fmt.Sprintf(
+				"the meter counts the refund in event %d, but not its charge (event %d), so its sum is too low; "+
+					`create it so that it counts both, and add any conditions afterwards with "oncelog meter change"`, refund.ID, charge)}}
+		}
 	}
 	return nil
 }
 
-// omittedCharges returns a topic whose stored refunds a meter may count without counting that topic, or "". Another meter
-// shows which topics share the usual topic for refunds.
-func (c *Cluster) omittedCharges(m *oncelog.Meter) string {
-	const refunds = "refund"
-	if !m.Topics.Match(refunds) || !slices.ContainsFunc(c.Stats.Topics, func(t oncelog.TopicStats) bool { return t.Topic == refunds }) {
-		return ""
-	}
-	for _, other := range c.Meters {
-		isOmitted := func(t oncelog.TopicStats) bool { return other.Topics.Match(t.Topic) && !m.Topics.Match(t.Topic) }
-		if i := slices.IndexFunc(c.Stats.Topics, isOmitted); i >= 0 && other.Sum == m.Sum && other.Topics.Match(refunds) {
-			return c.Stats.Topics[i].Topic
+// newestNegatives returns those of each topic's newest events that lower a meter's sums, grouped by their timestamps.
+func newestNegatives(ctx context.Context, log *client.Client, m *meter.Meter) (groups [][]oncelog.Record) {
+	// Each group costs a request.
+	const sample = 200
+	topics, _ := log.Topics(ctx)
+	topics = slices.DeleteFunc(topics, func(t oncelog.TopicStats) bool { return !m.Topics.Match(t.Topic) })
+	places := make(map[int64]int)
+	for _, t := range topics[:min(len(topics), maxTopics)] {
+		q := oncelog.Query{Topics: []string{t.Topic}, Order: oncelog.ByIDDescending, Limit: sample}
+		for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
+			if err != nil || !slices.ContainsFunc(sumsOf(m, &r), query.Amount{}.Exceeds) {
+				continue
+			}
+			at := r.Timestamp.UnixNano()
+			if _, isKnown := places[at]; !isKnown {
+				places[at] = len(groups)
+				groups = append(groups, nil)
+			}
+			groups[places[at]] = append(groups[places[at]], r)
 		}
 	}
-	return ""
+	return groups[:min(len(groups), sample)]
 }
 
-// favorsRefunds reports whether a refund can meet a condition that its charge doesn't. A refund has the opposite amount, and
-// only the fields that the meters needed at the time: without a status, it meets status!=500.
-func favorsRefunds(m *oncelog.Meter, condition string) bool {
-	filter, err := query.NewFilter([]string{condition}, nil)
-	return err == nil && (filter.Match(&query.Event{Payload: []byte("{}")}) || hasField(condition, m.Sum))
+// findUncounted returns one of some refunds with the same timestamp whose charge a meter doesn't count, and the position of
+// that charge. The position is 0 if there is no such refund.
+func findUncounted(
+	ctx context.Context, log *client.Client, m *meter.Meter, refunds []oncelog.Record,
+) (refund oncelog.Record, charge uint64) {
+	for r, err := range PossibleCharges(ctx, log, refunds, m.By) {
+		if err != nil || sumsOf(m, &r) != nil {
+			continue
+		}
+		ids := RefundIDs(r.Key())
+		// Only the first of these names the charge's topic. The others may belong to another topic's event.
+		if !m.Topics.Match(r.Topic) {
+			ids = ids[:1]
+		}
+		if i := slices.IndexFunc(refunds, func(refund oncelog.Record) bool { return slices.Contains(ids, refund.EventID) }); i >= 0 {
+			return refunds[i], r.ID
+		}
+	}
+	return refund, 0
+}
+
+// sumsOf returns what an event adds to each sum of a new meter, or nil if the meter doesn't count it.
+func sumsOf(m *meter.Meter, r *oncelog.Record) []query.Amount {
+	if !m.Topics.Match(r.Topic) || m.After != nil && r.ID <= *m.After {
+		return nil
+	}
+	_, sums := m.Plan.ReadSums(ViewOf(r))
+	return sums
 }
 
 // ViewOf returns an event in the form that meters and conditions read.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -35,6 +36,10 @@ func (s *Server) refundBatch(w http.ResponseWriter, r *http.Request) error {
 	batch, err := readRefunds(s, w, r, (*wire.Decoder).RefundBatch)
 	if err != nil {
 		return err
+	}
+	// A batch would put the token into debt, and the programs that share it would wait until that is paid off.
+	if g := grantOf(r.Context()); g != nil && g.Rate > 0 && !batch.DryRun && len(batch.Keys) > 1 {
+		return fmt.Errorf("%w: the token %q has a rate, so send each refund to POST /refunds", oncelog.ErrTooLarge, g.Name)
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.RefundResult, error) {
 		return s.makeRefunds(ctx, r, batch)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -402,5 +403,14 @@ func TestARefundRevealsNothingToATokenThatMayNotRead(t *testing.T) {
 		create(oncelog.Meter{Name: "obstacle", Topics: []string{"secret", "refund"}, Sum: "usd"})
 		require.Equal(t, forbidden, ask(both, allTopics, "later"))
 		require.Equal(t, refunded, ask(both, allTopics, "charged"))
+
+		limited, err := root.CreateToken(t.Context(), access.Settings{Name: "limited", Can: both, Rate: 5})
+		require.NoError(t, err)
+		log, err := c.n.Client(client.WithToken(limited.Text))
+		require.NoError(t, err)
+		defer log.Close()
+		batch := oncelog.RefundBatch{Keys: slices.Repeat([]oncelog.Key{{Topic: "usage", EventID: "charged"}}, 100)}
+		_, err = log.RefundBatch(t.Context(), batch)
+		require.ErrorIs(t, err, oncelog.ErrTooLarge, "the token's other requests would wait for 19 s")
 	})
 }

@@ -81,7 +81,8 @@ func (o *command) askBatch(ctx context.Context, events []*event, dryRun bool) er
 		batch.Keys = append(batch.Keys, e.Key)
 	}
 	results, err := send(ctx, o, o.log.RefundBatch, batch)
-	// A node of the last release has no batches. And only single requests show which events an error concerns.
+	// Neither a node of the last release nor a token with a rate can take a batch. And only single
+	// requests show which events an error concerns.
 	if errors.Is(err, errors.ErrUnsupported) || oncelog.ConcernsOneRefund(err) {
 		return o.askEach(ctx, events, batch)
 	}

@@ -167,6 +167,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
 	s.keys.Clear()
 	s.metering = metering{}
+	s.reads.DropRecords()
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.NoteSnapshot()
 }

@@ -9,7 +9,8 @@
 //     the topic index, the time index (blocks_in_span.go) or the field index (blocks_by_field.go), and jumps over
 //     removed events (blocks_kept.go). gaps.go tells the reader if retention has removed an event that it needs.
 //   - A list by timestamp (time.go) finds the next events in the time index (time_scan.go), and sorts them. With
-//     the field index, it takes turns between both indexes (time_by_field.go, time_parts.go).
+//     the field index, it takes turns between both indexes (time_by_field.go, time_parts.go). If the timestamps are
+//     scattered, it sorts many pages together, and keeps them for the next request (time_runs.go).
 //   - A total is a [ParallelScan] (parallel.go). It finds its blocks first (parallel_index.go), and divides them among
 //     workers (parallel_worker.go), which read columns instead of blocks where they can (parallel_columns.go).
 //

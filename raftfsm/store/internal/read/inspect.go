@@ -20,3 +20,19 @@ func (i Inspector) Tables() []view.Table { return i.scan.tables }
 
 // BypassCache makes the scan read the tables directly, as if it were long.
 func (i Inspector) BypassCache() error { return i.scan.bypassCache(1, i.scan.plan.store.LastID()) }
+
+// RunCounts are the numbers of a log's long runs, and of the records that they have read ahead.
+type RunCounts struct{ Runs, Records int }
+
+// CountRuns lets the store's tests see what a log keeps between pages.
+func CountRuns(l *Log) (n RunCounts) {
+	l.runs.mu.Lock()
+	defer l.runs.mu.Unlock()
+	for _, run := range l.runs.all {
+		n.Runs++
+		if w := run.window.Load(); w != nil {
+			n.Records += len(w.records)
+		}
+	}
+	return n
+}

@@ -14,6 +14,7 @@ import (
 type Log struct {
 	store   view.Store
 	indexer *fieldindex.Indexer
+	runs    runCache
 }
 
 // NewLog returns the reader of a store, and the indexer that its queries use. The caller must open and run the indexer.

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// SearchEvents is the maximum number of events that a search finds. It needs 32 bytes for each
-	// event.
+	// SearchEvents is the maximum number of events that a search finds, except for a long run. It needs 32 bytes for
+	// each event.
 	SearchEvents = 1 << 12
 	// SearchBlocks is how many blocks a search may read before it has to wait for a turn. If the
 	// timestamps are roughly sorted, a search needs only a few blocks.
@@ -22,6 +22,13 @@ const (
 	// fewEvents is the maximum number of events in a query's topics for which the search reads all
 	// their blocks. With more events, the time index is faster.
 	fewEvents = 1 << 12
+	// manyOverlaps is how many spans must reach beyond the events that a search wants before a long run pays off. If
+	// the timestamps are sorted, only the first and the last span do.
+	manyOverlaps = 32
+	// mostWholeBlocks is how many blocks the search for a long run remembers.
+	mostWholeBlocks = 1 << 16
+	// recordOverhead is about how much memory a record that was read takes beyond its length.
+	recordOverhead = 64
 )
 
 // sortKey is the place of an event when a query sorts by time. In a descending query, at is the
@@ -37,11 +44,22 @@ type sortKey struct {
 }
 
 func (m sortKey) compare(other sortKey) int {
-	return cmp.Or(cmp.Compare(m.at, other.at), cmp.Compare(m.id, other.id))
+	if m.at != other.at {
+		return cmp.Compare(m.at, other.at)
+	}
+	return cmp.Compare(m.id, other.id)
+}
+
+// cursorOf returns the key after which a query starts.
+func cursorOf(q *oncelog.Query) sortKey {
+	if q.From.Timestamp.IsZero() {
+		return sortKey{}
+	}
+	return sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
 }
 
 // eventsByTime calls visit with the events that q selects, sorted by timestamp, until visit returns
-// false. It finds the next SearchEvents events, sorts them, and then reads their records in small
+// false. It finds the keys of the next events, sorts them, and then reads their records in small
 // parts. No lock is held while visit runs.
 func (l *Log) eventsByTime(
 	ctx context.Context, q oncelog.Query, pace view.Pace, visit func(oncelog.Record) (more bool),
@@ -50,56 +68,90 @@ func (l *Log) eventsByTime(
 	if end := l.store.LastID() + 1; q.Before == 0 || q.Before > end {
 		q.Before = end
 	}
-	left := q.Limit
-	if q.Limit == 0 {
-		left = math.MaxInt
-	}
-	var examined oncelog.Moment
-	search := new(timeSearch)
-	for end := false; left > 0 && !end; {
-		if err := interruption(ctx, &q, examined); err != nil {
+	c := timeCursor{log: l, q: q, pace: pace, left: cmp.Or(q.Limit, math.MaxInt), visit: visit}
+	for c.left > 0 {
+		if err := interruption(ctx, &c.q, c.examined); err != nil {
 			return err
 		}
-		most := min(left, SearchEvents)
-		found, reached, err := l.searchTimes(ctx, search, q, most, pace)
-		if errors.Is(err, view.ErrRemoved) {
-			continue // the horizon has moved
-		}
-		if err != nil {
+		err := c.readRun(ctx)
+		// After ErrRemoved, the horizon has moved, so search again after the last event that was delivered.
+		if err != nil && !errors.Is(err, view.ErrRemoved) {
 			return err
-		}
-		// A search that has paused also finds too few events, but that doesn't mean that there are no more.
-		end = len(found) < most && reached.ID == 0
-		for len(found) > 0 {
-			part := firstPart(found)
-			records, err := l.readRecords(part)
-			if errors.Is(err, view.ErrRemoved) {
-				// Search again after the last event that was delivered. Continuing at reached would skip the
-				// rest of found.
-				end, reached = false, oncelog.Moment{}
-				break
-			}
-			if err != nil {
-				return err
-			}
-			for i := range records {
-				r := records[i].Event()
-				if !visit(r) {
-					return nil
-				}
-				q.From = oncelog.Moment{Timestamp: r.Timestamp, ID: r.ID}
-				examined = q.From
-			}
-			found = found[len(part):]
-			left -= len(part)
-		}
-		// The search has looked beyond its last match, and the next one needn't repeat that work.
-		if reached.ID != 0 {
-			q.From = reached
-			examined = reached
 		}
 	}
 	return nil
+}
+
+// timeCursor is the progress of a query that sorts by time.
+type timeCursor struct {
+	log   *Log
+	pace  view.Pace
+	visit func(oncelog.Record) (more bool)
+	// q.From is the place up to which all events were examined. examined is the same, but zero until it has moved.
+	q        oncelog.Query
+	examined oncelog.Moment
+	// left is how many more events the reader wants. It's 0 at the end.
+	left int
+	// ahead is [sortedRun.ahead] of the previous run.
+	ahead int
+}
+
+// readRun delivers the events of the next run.
+func (c *timeCursor) readRun(ctx context.Context) (err error) {
+	l := c.log
+	run := l.runs.take(c.q)
+	isKept := false
+	defer func() {
+		if isKept {
+			l.runs.keep(run)
+		} else {
+			l.runs.drop(run)
+		}
+	}()
+	if run == nil {
+		run = &sortedRun{ahead: c.ahead}
+		err = l.searchTimes(ctx, run, c.q, c.left, c.pace)
+	} else {
+		_, err = l.planQuery(c.q, nil) // reports a gap that retention has left since the last page
+	}
+	if err != nil {
+		return err
+	}
+	for next := run.indexAfter(cursorOf(&c.q)); next < len(run.keys); {
+		records, err := l.readPart(ctx, &c.q, run, next, c.left, c.pace)
+		if err != nil {
+			return err
+		}
+		c.deliver(records)
+		if c.left == 0 {
+			isKept = true
+			return nil
+		}
+		next += len(records)
+	}
+	c.ahead = run.ahead
+	if run.isLast {
+		c.left = 0
+	}
+	// The search has looked beyond its last match, and the next one needn't repeat that work.
+	if run.reached.ID != 0 {
+		c.q.From, c.examined = run.reached, run.reached
+	}
+	return nil
+}
+
+// deliver passes records to the reader, until it has enough.
+func (c *timeCursor) deliver(records []layout.Found) {
+	for i := range records {
+		r := records[i].Event()
+		if !c.visit(r) {
+			c.left = 0
+			return
+		}
+		c.left--
+		c.q.From = oncelog.Moment{Timestamp: r.Timestamp, ID: r.ID}
+		c.examined = c.q.From
+	}
 }
 
 // directed converts an instant to the value that it has in the keys of a query.
@@ -118,48 +170,64 @@ func directedSpan(order oncelog.Order, s layout.Span) layout.Span {
 	return s
 }
 
-// firstPart returns the first keys whose records fit into ChunkBytes, but at least one.
-func firstPart(found []sortKey) []sortKey {
-	size := 0
+// firstPart returns the first keys whose records fit into some bytes, but at least one.
+func firstPart(found []sortKey, bytes int) []sortKey {
 	for i, m := range found {
-		size += int(m.size)
-		if size > ChunkBytes && i > 0 {
+		bytes -= int(m.size) + recordOverhead
+		if bytes < 0 && i > 0 {
 			return found[:i]
 		}
 	}
 	return found
 }
 
-// readRecords returns the records of the keys, in the same order. It reads each block only once.
-func (l *Log) readRecords(of []sortKey) ([]layout.Found, error) {
-	db, err := l.store.Borrow()
-	if err != nil {
-		return nil, err
-	}
-	defer l.store.Return()
+// readRecords returns the records of the keys, in the same order. It reads each block only once, in short steps.
+func (l *Log) readRecords(ctx context.Context, q *oncelog.Query, of []sortKey, pace view.Pace) ([]layout.Found, error) {
 	byID := make([]int, len(of))
 	for i := range of {
 		byID[i] = i
 	}
 	slices.SortFunc(byID, func(i, j int) int { return cmp.Compare(of[i].id, of[j].id) })
 	records := make([]layout.Found, len(of))
-	r := view.Reader{DB: db}
-	var b layout.Block
-	for _, i := range byID {
-		if b.First != of[i].block {
-			if b, err = r.NextBlock(of[i].block); err != nil {
-				break
+	step := func() error {
+		db, err := l.store.Borrow()
+		if err != nil {
+			return err
+		}
+		defer l.store.Return()
+		r, horizon := view.Reader{DB: db}, l.store.Horizon()
+		var b layout.Block
+		for cost := 0; len(byID) > 0; byID = byID[1:] {
+			m := of[byID[0]]
+			if b.First != m.block {
+				if cost >= stepBytes {
+					break
+				}
+				if b, err = r.NextBlock(m.block); err != nil {
+					return r.Close(err)
+				}
+				cost += b.Size() + blockCost
 			}
+			f := b.At(int(m.id - b.First))
+			// The event may have been removed or erased since the search found its key.
+			isGone := len(f.Record) == 0 || f.Record.IsBlank() || horizon.Erased.Has(m.id)
+			if isGone || horizon.HasRemoved(m.id, f.Record, l.store.TopicID) {
+				return r.Close(view.ErrRemoved)
+			}
+			f.Record = slices.Clone(f.Record)
+			records[byID[0]] = f
 		}
-		records[i] = b.At(int(of[i].id - b.First))
-		// The event may have been removed or erased since the search found its key.
-		if len(records[i].Record) == 0 || records[i].Record.IsBlank() || l.store.Horizon().Erased.Has(of[i].id) {
-			err = view.ErrRemoved
-			break
-		}
-		records[i].Record = slices.Clone(records[i].Record)
+		return r.Close(nil)
 	}
-	return records, r.Close(err)
+	for len(byID) > 0 {
+		if err := interruption(ctx, q, oncelog.Moment{}); err != nil {
+			return nil, err
+		}
+		if err := stepIf(ctx, pace, len(byID) < len(of), step); err != nil {
+			return nil, err
+		}
+	}
+	return records, nil
 }
 
 // timeSearch finds the next events of a query that sorts by time.
@@ -177,44 +245,83 @@ type timeSearch struct {
 	within layout.Span
 	// known is what the field index knows about the current block.
 	known stretch
-	// found contains the first keys found so far, in order.
-	found []sortKey
+	// found contains the first keys found so far. They are in order up to the index sorted, and only the search for
+	// a long run has more.
+	found  []sortKey
+	sorted int
+	// overlaps counts the spans that reached beyond the wanted events. Other searches read their blocks too.
+	overlaps int
+	// askForRun is nil, or reports whether there is room for a long run. It's only called once.
+	askForRun func() bool
+	// whole is nil, except in the search for a long run. That wants most spans of a block, so it reads all of them
+	// together, and notes the block's first id here.
+	whole map[uint64]bool
 	// rewrites is the store's value when the search started.
 	rewrites uint64
 	// patience is how many more rounds of SearchBlocks the search spends on the time index before the plan's
 	// own scan takes over. If it's 0, the search keeps its scan.
 	patience uint64
-	// examined is a key up to which the search has examined all events. It only moves if the query selects by content.
+	// examined is a key up to which the search has examined all events. It only moves if the query selects by
+	// content, or for a long run.
 	examined sortKey
-	// These fields are only used with a filter. credit is how many more entries of the time index the search has read
-	// since examined passed after than before. paused means that the search has ended at examined.
+	// These fields are only used with a filter, or for a long run. credit is how many more entries of the time index the
+	// search has read since examined passed after than before. paused means that the search has ended at examined.
 	credit int
 	paused bool
 }
 
-// searchTimes returns up to most events of a query, sorted by time. With a filter, it may return
-// fewer events although there are more. reached is then the place up to which it has examined all
-// events. Otherwise reached is zero.
-func (l *Log) searchTimes(
-	ctx context.Context, search *timeSearch, q oncelog.Query, most int, pace view.Pace,
-) (found []sortKey, reached oncelog.Moment, err error) {
-	if err := l.beginSearch(search, q, most); err != nil {
-		return nil, reached, err
+// searchTimes fills a new run with the next events of a query, whose reader wants left more. The run may end
+// sooner, even without an event.
+func (l *Log) searchTimes(ctx context.Context, run *sortedRun, q oncelog.Query, left int, pace view.Pace) error {
+	search := new(timeSearch)
+	if err := l.beginSearch(search, q, min(left, SearchEvents)); err != nil {
+		return err
 	}
-	if err := l.runSearch(ctx, search, pace); err != nil || !search.paused {
-		return search.found, reached, err
+	// Most readers of a first page never ask for the second. And the field index has its own way to skip blocks.
+	_, isByTime := search.blocks.(*timeScan)
+	if isByTime && (left > SearchEvents || !q.From.Timestamp.IsZero()) {
+		search.askForRun = func() bool { return l.runs.add(run, q) }
 	}
-	// Matches beyond examined must wait, because an unread block may have an event that comes before them.
-	found = slices.DeleteFunc(search.found, func(m sortKey) bool { return m.compare(search.examined) > 0 })
-	if len(found) == most {
-		return found, reached, nil // more events may match before examined
+	err := l.runSearch(ctx, search, pace)
+	if errors.Is(err, errScattered) {
+		if err = l.beginSearch(search, q, RunEvents); err == nil {
+			err = l.runSearch(ctx, search, pace)
+		}
 	}
-	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).Time(), ID: search.examined.id}, nil
+	if err != nil {
+		return err
+	}
+	search.sort()
+	run.keys, run.start = search.found, search.start
+	if search.paused {
+		// Matches beyond examined must wait, because an unread block may have an event that comes before them.
+		run.keys = run.keys[:run.indexAfter(search.examined)]
+	}
+	switch {
+	case len(run.keys) == search.most: // more events may match before examined
+		run.end = run.keys[search.most-1]
+	case search.paused:
+		run.end = search.examined
+		run.reached = oncelog.Moment{Timestamp: directed(q.Order, run.end.at).Time(), ID: run.end.id}
+	default:
+		run.end = sortKey{at: math.MaxUint64, id: math.MaxUint64}
+		run.isLast = true
+	}
+	if run.isLong {
+		run.keys = slices.Clone(run.keys) // frees the room for the unsorted keys
+	}
+	return nil
 }
+
+// errScattered ends a search that has to read many blocks for few events, once it has room for a long run.
+var errScattered = errors.New("the timestamps are scattered")
+
+// isLong reports whether the search is for a long run.
+func (s *timeSearch) isLong() bool { return s.whole != nil }
 
 // pause decides after each round whether a search with a filter ends before it's complete. A rare
 // match would otherwise make it read the whole log before the reader gets any event or a place to
-// continue from.
+// continue from. The search for a long run does the same, so it only costs a few times as much as any other.
 //
 // The next search has to read the blocks that overlap that place again, which takes long if the
 // timestamps aren't sorted. So unless time is up, a search first advances for as long as it took
@@ -242,7 +349,9 @@ func (s *timeSearch) readsParts() bool {
 }
 
 // canPause reports whether the search has a place to continue from.
-func (s *timeSearch) canPause() bool { return s.plan.filter != nil && s.examined != s.start }
+func (s *timeSearch) canPause() bool {
+	return (s.plan.filter != nil || s.isLong()) && s.examined != s.start
+}
 
 // beginSearch starts or restarts a search.
 func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
@@ -251,12 +360,13 @@ func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	if err != nil {
 		return err
 	}
-	var start sortKey
-	if !q.From.Timestamp.IsZero() {
-		start = sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
-	}
+	start := cursorOf(&q)
 	*search = timeSearch{
 		plan: p, start: start, after: start, examined: start, most: most, within: layout.Always, rewrites: rewrites,
+	}
+	if most > SearchEvents {
+		search.whole = make(map[uint64]bool)
+		search.credit = -8 * manyOverlaps // a run must be worth the search that was abandoned for it
 	}
 	switch {
 	case p.scan == nil: // nothing can match
@@ -358,19 +468,32 @@ var errRewritten = errors.New("the index of time has changed")
 // searchSome reads up to SearchBlocks blocks, in short steps. It reports whether there may be more.
 func (l *Log) searchSome(ctx context.Context, search *timeSearch, pace view.Pace) (more bool, err error) {
 	left := SearchBlocks
-	for more = true; more && left > 0; {
+	for left > 0 {
 		// If the timestamps are sorted, even a full result takes only the first step.
 		err = stepIf(ctx, pace, left < SearchBlocks, func() (err error) {
 			more, err = l.searchStep(search, &left)
 			return err
 		})
-		// A search that is late ends as soon as it can, unless the next one would take long to get here again.
-		isOver := ctx.Err() != nil && search.canPause() && search.credit >= 0
-		if err != nil || isOver {
+		if err != nil || !more {
 			return more, err
 		}
+		if search.askForRun != nil && search.overlaps >= manyOverlaps {
+			if search.askForRun() {
+				return false, errScattered
+			}
+			search.askForRun = nil
+		}
+		// Sorting takes long, so it runs while the database isn't borrowed.
+		if len(search.found) >= search.most*3/2 {
+			search.sort()
+		}
+		// A search that is late ends as soon as it can, unless the next one would take long to get here again.
+		isOver := ctx.Err() != nil && search.credit >= 0 || search.isLong() && search.credit > 0
+		if isOver && search.canPause() {
+			return true, nil
+		}
 	}
-	return more, nil
+	return true, nil
 }
 
 // searchStep reads about stepBytes, and at most the blocks that are left. It reports whether there may
@@ -415,6 +538,13 @@ func (s *timeSearch) visit(b layout.Block) {
 	if b.IsRun() {
 		return
 	}
+	if s.within != layout.Always && !s.wanted().Encloses(s.within) {
+		s.overlaps++
+	}
+	if s.isLong() && len(s.whole) < mostWholeBlocks {
+		s.whole[b.First] = true
+		s.within = layout.Always
+	}
 	last := min(b.Last(), s.plan.hi)
 	for id := s.known.next(max(b.First, s.plan.lo)); id <= last; id = s.known.next(id + 1) {
 		i := int(id - b.First)
@@ -443,18 +573,34 @@ func (s *timeSearch) wants(m sortKey) bool {
 
 // add adds a wanted key. If the search has enough, the key displaces the last one.
 func (s *timeSearch) add(m sortKey) {
+	if s.isLong() {
+		s.found = append(s.found, m) // inserting it would move too many keys
+		return
+	}
 	at, isKnown := slices.BinarySearchFunc(s.found, m, sortKey.compare)
 	// A search that has more than one way to a block can read it twice.
 	if isKnown {
 		return
 	}
 	s.found = slices.Insert(s.found[:min(len(s.found), s.most-1)], at, m)
+	s.sorted = len(s.found)
+}
+
+// sort puts all of found in order, and drops the keys that aren't wanted.
+func (s *timeSearch) sort() {
+	if s.sorted == len(s.found) {
+		return
+	}
+	slices.SortFunc(s.found, sortKey.compare)
+	s.found = slices.Compact(s.found)
+	s.sorted = min(len(s.found), s.most)
+	s.found = s.found[:s.sorted]
 }
 
 // last returns the last key found, if the search has found enough. It only wants earlier ones
 // then.
 func (s *timeSearch) last() *sortKey {
-	if len(s.found) < s.most {
+	if s.sorted < s.most {
 		return nil
 	}
 	return &s.found[s.most-1]

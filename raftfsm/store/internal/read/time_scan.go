@@ -68,12 +68,16 @@ func (sc *timeScan) nextEntry(r *view.Reader) (first uint64, isWanted bool, err 
 	if err != nil || class == nil {
 		return 0, false, err
 	}
+	e := class.ahead[0]
+	if sc.search.whole[e.First] {
+		class.ahead = class.ahead[1:]
+		return e.First, false, nil
+	}
 	// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
-	if sc.search.plan.isSearch() {
+	if sc.search.plan.isSearch() || sc.search.isLong() {
 		sc.noteExamined()
 		sc.search.countEntry()
 	}
-	e := class.ahead[0]
 	class.ahead = class.ahead[1:]
 	sc.search.within = directedSpan(sc.search.plan.Order, e.Span)
 	isWanted, err = sc.wants(r, e.First)

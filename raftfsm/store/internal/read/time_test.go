@@ -97,6 +97,6 @@ func TestReadingAnAbsorbedEventFails(t *testing.T) {
 	s, l := openLog(t)
 	run := layout.Run{First: 1, IDs: 3, Blocks: 3}
 	require.NoError(t, s.Pebble.Set(layout.BlockKey(1), run.Encode(), pebble.NoSync))
-	_, err := l.readRecords([]sortKey{{id: 3, block: 3}})
+	_, err := l.readRecords(t.Context(), &oncelog.Query{}, []sortKey{{id: 3, block: 3}}, view.Unpaced)
 	require.ErrorIs(t, err, view.ErrRemoved)
 }

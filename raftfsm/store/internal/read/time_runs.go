@@ -1,0 +1,177 @@
+package read
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
+
+// After an import that was sorted by customer, every block spans the whole month. A search then reads all blocks,
+// however few events it wants, and neighbors in time are in different blocks. So if a reader continues through such
+// events, one search sorts the keys of many pages, and each pass over the blocks reads the records of many pages.
+
+const (
+	// LongRuns is how many long runs a store keeps. Other readers search again for each page.
+	LongRuns = 2
+	// RunEvents is the maximum number of keys in a long run, which take 8 MiB. windowBytes limits its records.
+	RunEvents   = 1 << 18
+	windowBytes = 16 << 20
+	// RunDenials is how many searches must go without a long run before one that nobody has used since then is
+	// replaced. If readers kept replacing each other's runs, all of them would be slower than without any.
+	RunDenials = 8
+)
+
+// sortedRun is the result of a search: the keys of all of a query's events from after start up to end.
+type sortedRun struct {
+	keys       []sortKey
+	start, end sortKey
+	// isLast means that no event follows. reached is end if the search has paused there, and otherwise zero.
+	isLast  bool
+	reached oncelog.Moment
+
+	// isLong means that the run is in the [runCache]. Only then does it read ahead.
+	isLong bool
+	// window is nil, or contains the records that were read ahead. ahead is its maximum size.
+	window atomic.Pointer[window]
+	ahead  int
+
+	// runCache.mu guards these fields.
+	query   queryHash
+	isInUse bool
+	denials int
+}
+
+// window contains the records of a run's keys from the index first on. It's only valid at its horizon.
+type window struct {
+	first   int
+	records []layout.Found
+	horizon *view.Horizon
+}
+
+// indexAfter returns the index of the first key after a cursor.
+func (run *sortedRun) indexAfter(cursor sortKey) int {
+	return sort.Search(len(run.keys), func(i int) bool { return run.keys[i].compare(cursor) > 0 })
+}
+
+// readPart returns the records of a run's keys from the index next on: at least one, and at most left.
+func (l *Log) readPart(
+	ctx context.Context, q *oncelog.Query, run *sortedRun, next, left int, pace view.Pace,
+) (_ []layout.Found, err error) {
+	part := firstPart(run.keys[next:][:min(left, len(run.keys)-next)], ChunkBytes)
+	if !run.isLong {
+		return l.readRecords(ctx, q, part, view.Unpaced)
+	}
+	w := run.window.Load()
+	if w == nil || w.horizon != l.store.Horizon() || next < w.first || next >= w.first+len(w.records) {
+		if w, err = l.readAhead(ctx, q, run, next, pace); err != nil {
+			return nil, err
+		}
+	}
+	// The caller may change or keep its records, and may stall while the window is dropped.
+	records := w.records[next-w.first:]
+	records = slices.Clone(records[:min(len(part), len(records))])
+	for i := range records {
+		records[i].Record = slices.Clone(records[i].Record)
+	}
+	return records, interruption(ctx, q, oncelog.Moment{})
+}
+
+// readAhead replaces a run's window with one that begins at the index first.
+func (l *Log) readAhead(
+	ctx context.Context, q *oncelog.Query, run *sortedRun, first int, pace view.Pace,
+) (w *window, err error) {
+	// Windows start small and grow, so little is wasted if the reader stops, or if retention keeps dropping them.
+	if run.window.Swap(nil) == nil {
+		run.ahead = max(run.ahead/8, 4*ChunkBytes)
+	} else {
+		run.ahead = min(run.ahead*4, windowBytes)
+	}
+	w = &window{first: first, horizon: l.store.Horizon()}
+	if w.records, err = l.readRecords(ctx, q, firstPart(run.keys[first:], run.ahead), pace); err != nil {
+		return nil, err
+	}
+	run.window.Store(w)
+	// DropRecords may have run in the meantime.
+	if w.horizon != l.store.Horizon() {
+		run.window.Store(nil)
+	}
+	return w, nil
+}
+
+// DropRecords drops the records that were read ahead. Call it whenever the horizon changes, so that no removed or
+// erased event stays in memory. It doesn't call the store.
+func (l *Log) DropRecords() {
+	l.runs.mu.Lock()
+	defer l.runs.mu.Unlock()
+	for _, run := range l.runs.all {
+		run.window.Store(nil)
+	}
+}
+
+// queryHash is the same for all pages of a query. It covers Before, so a run can't lack an event that arrived later.
+type queryHash [sha256.Size]byte
+
+func hashOf(q oncelog.Query) queryHash {
+	q.From, q.Limit = oncelog.Moment{}, 0
+	return sha256.Sum256(fmt.Appendf(nil, "%#v", q))
+}
+
+// runCache limits the long runs, and keeps them from one page to the next. A run has one reader at a time.
+type runCache struct {
+	mu  sync.Mutex
+	all []*sortedRun
+}
+
+// add makes a new run a long one that is in use, and reports whether there was room for it.
+func (c *runCache) add(run *sortedRun, q oncelog.Query) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.all) == LongRuns {
+		for _, other := range c.all {
+			other.denials++
+		}
+		c.all = slices.DeleteFunc(c.all, func(other *sortedRun) bool { return !other.isInUse && other.denials > RunDenials })
+	}
+	if len(c.all) == LongRuns {
+		return false
+	}
+	run.query, run.isLong, run.isInUse = hashOf(q), true, true
+	c.all = append(c.all, run)
+	return true
+}
+
+// take returns the run in which a query continues, or nil. The caller must pass it to keep or drop.
+func (c *runCache) take(q oncelog.Query) *sortedRun {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cursor := cursorOf(&q)
+	for _, run := range c.all {
+		if !run.isInUse && run.start.compare(cursor) <= 0 && cursor.compare(run.end) <= 0 && run.query == hashOf(q) {
+			run.isInUse = true
+			return run
+		}
+	}
+	return nil
+}
+
+// keep leaves a run for the next page, if it's a long one.
+func (c *runCache) keep(run *sortedRun) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	run.isInUse, run.denials = false, 0
+}
+
+// drop frees a run's room, if it's a long one.
+func (c *runCache) drop(run *sortedRun) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all = slices.DeleteFunc(c.all, func(other *sortedRun) bool { return other == run })
+}

@@ -30,7 +30,7 @@ type ColumnFold = read.ColumnFold
 type Coverage = fieldindex.Coverage
 
 // Events returns the stored events that q selects, in q's order. It doesn't return events that are
-// stored after the iteration has started. It holds only a few blocks in memory, regardless of the
+// stored after the iteration has started. Its memory doesn't depend on the
 // number of events. The caller may keep the records. An iteration can continue across a
 // [Store.Swap].
 //
@@ -49,8 +49,10 @@ type Coverage = fieldindex.Coverage
 // topics and event_id determine whether an event is missing. Without q.Whole, an iteration misses nothing
 // while it's still looking for its span of time.
 //
-// Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
-// the same time, and others wait. They also wait while retention rewrites blocks.
+// If the timestamps aren't sorted at all, sorting by time has to read all events. Only two such searches run at
+// the same time, and others wait. They also wait while retention rewrites blocks. For two readers at a time, the
+// store sorts many pages in one search, and keeps up to 24 MiB of them for each. A page can only use those if it has
+// the same q.Before as the previous one, or if no event has arrived.
 func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
 	return s.PacedEvents(ctx, q, view.Unpaced)
 }

@@ -100,14 +100,9 @@ type timeCursor struct {
 func (c *timeCursor) readRun(ctx context.Context) (err error) {
 	l := c.log
 	run := l.runs.take(c.q)
+	// A reader that stops within the run may come back for the next page.
 	isKept := false
-	defer func() {
-		if isKept {
-			l.runs.keep(run)
-		} else {
-			l.runs.drop(run)
-		}
-	}()
+	defer func() { l.runs.release(run, isKept) }()
 	if run == nil {
 		run = &sortedRun{ahead: c.ahead}
 		err = l.searchTimes(ctx, run, c.q, c.left, c.pace)

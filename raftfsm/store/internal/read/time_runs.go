@@ -39,9 +39,11 @@ type sortedRun struct {
 
 	// isLong means that the run is in the [runCache]. Only then does it read ahead.
 	isLong bool
-	// window is nil, or contains the records that were read ahead. ahead is its maximum size.
-	window atomic.Pointer[window]
-	ahead  int
+	// window is nil, or contains the records that were read ahead. ahead is its maximum size, and horizon the only
+	// horizon at which it's valid.
+	window  atomic.Pointer[window]
+	ahead   int
+	horizon *view.Horizon
 
 	// runCache.mu guards these fields.
 	query   queryHash
@@ -49,11 +51,10 @@ type sortedRun struct {
 	denials int
 }
 
-// window contains the records of a run's keys from the index first on. It's only valid at its horizon.
+// window contains the records of a run's keys from the index first on.
 type window struct {
 	first   int
 	records []layout.Found
-	horizon *view.Horizon
 }
 
 // indexAfter returns the index of the first key after a cursor.
@@ -70,7 +71,7 @@ func (l *Log) readPart(
 		return l.readRecords(ctx, q, part, view.Unpaced)
 	}
 	w := run.window.Load()
-	if w == nil || w.horizon != l.store.Horizon() || next < w.first || next >= w.first+len(w.records) {
+	if w == nil || run.horizon != l.store.Horizon() || next < w.first || next >= w.first+len(w.records) {
 		if w, err = l.readAhead(ctx, q, run, next, pace); err != nil {
 			return nil, err
 		}
@@ -88,19 +89,21 @@ func (l *Log) readPart(
 func (l *Log) readAhead(
 	ctx context.Context, q *oncelog.Query, run *sortedRun, first int, pace view.Pace,
 ) (w *window, err error) {
+	run.window.Store(nil)
 	// Windows start small and grow, so little is wasted if the reader stops, or if retention keeps dropping them.
-	if run.window.Swap(nil) == nil {
-		run.ahead = max(run.ahead/8, 4*ChunkBytes)
-	} else {
-		run.ahead = min(run.ahead*4, windowBytes)
+	horizon := l.store.Horizon()
+	if run.horizon != nil && run.horizon != horizon {
+		run.ahead = 0
 	}
-	w = &window{first: first, horizon: l.store.Horizon()}
+	run.ahead = min(4*max(run.ahead, ChunkBytes), windowBytes)
+	run.horizon = horizon
+	w = &window{first: first}
 	if w.records, err = l.readRecords(ctx, q, firstPart(run.keys[first:], run.ahead), pace); err != nil {
 		return nil, err
 	}
 	run.window.Store(w)
 	// DropRecords may have run in the meantime.
-	if w.horizon != l.store.Horizon() {
+	if horizon != l.store.Horizon() {
 		run.window.Store(nil)
 	}
 	return w, nil
@@ -148,7 +151,7 @@ func (c *runCache) add(run *sortedRun, q oncelog.Query) bool {
 	return true
 }
 
-// take returns the run in which a query continues, or nil. The caller must pass it to keep or drop.
+// take returns the run in which a query continues, or nil. The caller must release it.
 func (c *runCache) take(q oncelog.Query) *sortedRun {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,16 +165,10 @@ func (c *runCache) take(q oncelog.Query) *sortedRun {
 	return nil
 }
 
-// keep leaves a run for the next page, if it's a long one.
-func (c *runCache) keep(run *sortedRun) {
+// release ends the use of a run. A long run is either kept for the next page, or makes room for another one.
+func (c *runCache) release(run *sortedRun, isKept bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	run.isInUse, run.denials = false, 0
-}
-
-// drop frees a run's room, if it's a long one.
-func (c *runCache) drop(run *sortedRun) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.all = slices.DeleteFunc(c.all, func(other *sortedRun) bool { return other == run })
+	c.all = slices.DeleteFunc(c.all, func(other *sortedRun) bool { return other == run && !isKept })
 }

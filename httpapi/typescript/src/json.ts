@@ -32,11 +32,16 @@ export function stringify(value: unknown): string {
 /** Reads what stringify has written. An integer that is too large for a number becomes a bigint. */
 export function parse(text: string): any {
   if (!/(?:^|[:,[\s])-?\d{16}/.test(text)) return JSON.parse(text);
-  const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
-  return JSON.parse(
-    text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)),
-    (_, item) => (typeof item === "string" && item.startsWith(MARK) ? BigInt(item.slice(MARK.length)) : item),
-  );
+  const isLarge = (token: string) => /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token));
+  return unmark(JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token))));
+}
+
+/** Replaces the marked strings in a parsed value with bigints. A reviver would do the same, but is much slower. */
+function unmark(item: any): unknown {
+  if (typeof item === "string" && item.startsWith(MARK)) return BigInt(item.slice(MARK.length));
+  if (typeof item !== "object" || item === null) return item;
+  for (const name of Object.keys(item)) item[name] = unmark(item[name]);
+  return item;
 }
 
 /** Returns a value as a node would get it, so that the caller can keep changing the original. */

@@ -227,7 +227,7 @@ func TestManyReadersOfAnImportNeedLittleMemory(t *testing.T) {
 	for i := range readers {
 		next, stop := iter.Pull2(s.Events(t.Context(), oncelog.Query{Order: oncelog.ByTime, After: uint64(i)}))
 		defer stop()
-		// Each reader stalls, and those with a long run do so with their largest window.
+		// Each reader stalls. A reader with a long run first reaches its largest window.
 		wanted := 1
 		if i < read.LongRuns {
 			wanted = events / 4

@@ -50,7 +50,7 @@ func (m sortKey) compare(other sortKey) int {
 	return cmp.Compare(m.id, other.id)
 }
 
-// cursorOf returns the key after which a query starts.
+// cursorOf returns the key of the place where a query continues.
 func cursorOf(q *oncelog.Query) sortKey {
 	if q.From.Timestamp.IsZero() {
 		return sortKey{}

@@ -24,8 +24,8 @@ const (
 	// RunEvents is the maximum number of keys in a long run, which take 8 MiB. windowBytes limits its records.
 	RunEvents   = 1 << 18
 	windowBytes = 16 << 20
-	// RunDenials is how many searches must go without a long run before one that nobody has used since then is
-	// replaced. If readers kept replacing each other's runs, all of them would be slower than without any.
+	// RunDenials is how many searches must go without a long run before they replace a run that has been idle
+	// all that time. If readers kept replacing each other's runs, all of them would be slower than without any.
 	RunDenials = 8
 )
 
@@ -85,7 +85,7 @@ func (l *Log) readPart(
 	return records, interruption(ctx, q, oncelog.Moment{})
 }
 
-// readAhead replaces a run's window with one that begins at the index first.
+// readAhead gives a run a new window, which begins at the index first.
 func (l *Log) readAhead(
 	ctx context.Context, q *oncelog.Query, run *sortedRun, first int, pace view.Pace,
 ) (w *window, err error) {
@@ -133,7 +133,7 @@ type runCache struct {
 	all []*sortedRun
 }
 
-// add makes a new run a long one that is in use, and reports whether there was room for it.
+// add reports whether there is room for a new run. If so, the run becomes long, and is in use.
 func (c *runCache) add(run *sortedRun, q oncelog.Query) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,7 +151,7 @@ func (c *runCache) add(run *sortedRun, q oncelog.Query) bool {
 	return true
 }
 
-// take returns the run in which a query continues, or nil. The caller must release it.
+// take returns the run where a query continues, or nil. The caller must release it.
 func (c *runCache) take(q oncelog.Query) *sortedRun {
 	c.mu.Lock()
 	defer c.mu.Unlock()

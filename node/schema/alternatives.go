@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -16,7 +17,7 @@ type alternative struct {
 	mismatch *jsonschema.ValidationError
 	// wrongType and wrongValue are set if the value itself has another type, or fails an enum or a const.
 	wrongType, wrongValue string
-	// wrongMembers has the members that fail a const, by name.
+	// wrongMembers has the members that fail an enum or a const, by name.
 	wrongMembers map[string]string
 	// missing has the required members that the value lacks.
 	missing map[string]bool
@@ -43,7 +44,7 @@ func (a *alternative) inspect(e *jsonschema.ValidationError, depth int) {
 			a.wrongType = describe(k)
 		case len(below) == 0 && fails[wrongValue, *kind.Enum](k):
 			a.wrongValue = describe(k)
-		case len(below) == 1 && failsConst(k):
+		case len(below) == 1 && fails[wrongValue, *kind.Enum](k):
 			a.wrongMembers[below[0]] = describe(k)
 		}
 	}
@@ -58,16 +59,6 @@ func fails[Guarded error, Plain jsonschema.ErrorKind](k jsonschema.ErrorKind) bo
 	}
 	_, ok := k.(Plain)
 	return ok
-}
-
-// failsConst reports whether an error is of a const, or of an enum with one value.
-func failsConst(k jsonschema.ErrorKind) bool {
-	format, ok := k.(*kind.Format)
-	if !ok {
-		return false
-	}
-	wrong, _ := errors.AsType[wrongValue](format.Err)
-	return wrong.isConst
 }
 
 // collectAlternatives adds the faults of the alternative that the sender meant. It rules out those for
@@ -96,13 +87,10 @@ func (l *faultList) collectAlternatives(e *jsonschema.ValidationError, detail st
 	}
 	ruleOut(path, func(a *alternative) string { return a.wrongType })
 	ruleOut(path, func(a *alternative) string { return a.wrongValue })
-	if possible := slices.DeleteFunc(slices.Clone(left), hasWrongMembers); len(possible) > 0 {
-		left = possible
+	for _, name := range l.tags.among(left) {
+		ruleOut(append(slices.Clip(path), name), func(a *alternative) string { return a.wrongMembers[name] })
 	}
-	if tags := namesInAll(left, func(a *alternative) map[string]string { return a.wrongMembers }); len(tags) > 0 {
-		ruleOut(append(slices.Clip(path), tags[0]), func(a *alternative) string { return a.wrongMembers[tags[0]] })
-	}
-	switch missing := namesInAll(left, func(a *alternative) map[string]bool { return a.missing }); {
+	switch missing := missingInAll(left); {
 	case len(e.Causes) > 0 && len(left) == 0: // ruleOut has added the fault
 	case len(left) == 1:
 		l.collect(left[0].mismatch)
@@ -113,16 +101,12 @@ func (l *faultList) collectAlternatives(e *jsonschema.ValidationError, detail st
 	}
 }
 
-func hasWrongMembers(a *alternative) bool { return len(a.wrongMembers) > 0 }
-
-// namesInAll returns the names that a map of each alternative has, in order.
-func namesInAll[V comparable](all []*alternative, of func(*alternative) map[string]V) []string {
+func missingInAll(all []*alternative) []string {
 	if len(all) == 0 {
 		return nil
 	}
-	var none V
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(of(all[0]))), func(name string) bool {
-		return slices.ContainsFunc(all, func(a *alternative) bool { return of(a)[name] == none })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all[0].missing)), func(name string) bool {
+		return slices.ContainsFunc(all, func(a *alternative) bool { return !a.missing[name] })
 	})
 }
 
@@ -139,4 +123,51 @@ func either(details []string) string {
 		}
 	}
 	return "must be " + clip(strings.Join(distinct, " or "))
+}
+
+// tags counts, by the name of a member, the subschemas that fix its value. A member that several of
+// them fix probably tells alternatives apart.
+type tags map[string]struct{ consts, enums int }
+
+// countTags must run before the guards take over the keywords.
+func countTags(all []*jsonschema.Schema) tags {
+	t := make(tags)
+	for _, s := range all {
+		for name, member := range s.Properties {
+			for member.Const == nil && member.Enum == nil && member.Ref != nil { // Loops were rejected.
+				member = member.Ref
+			}
+			n := t[name]
+			switch {
+			case member.Const != nil, member.Enum != nil && len(member.Enum.Values) == 1:
+				n.consts++
+			case member.Enum != nil:
+				n.enums++
+			default:
+				continue
+			}
+			t[name] = n
+		}
+	}
+	return t
+}
+
+// maxTags limits the work for one value. Two tags are common, such as a kind and a version.
+const maxTags = 4
+
+// among returns the tags that some of the alternatives fail, the most telling one first.
+func (t tags) among(all []*alternative) []string {
+	failed := make(map[string]int)
+	for _, a := range all {
+		for name := range a.wrongMembers {
+			if t[name].consts+t[name].enums > 1 {
+				failed[name]++
+			}
+		}
+	}
+	names := slices.SortedFunc(maps.Keys(failed), func(a, b string) int {
+		// A member that all alternatives fail says least about which one was meant.
+		return cmp.Or(t[b].consts-t[a].consts, failed[b]%len(all)-failed[a]%len(all), cmp.Compare(a, b))
+	})
+	return names[:min(len(names), maxTags)]
 }

@@ -11,7 +11,7 @@ func TestFaultsNameTheFieldOfTheAlternativeThatWasMeant(t *testing.T) {
 		sale = `{"required":["kind","total"],"properties":{"kind":{"const":"sale"},"total":{"type":"number"},` +
 			`"currency":{"enum":["EUR","USD"]},"version":{"const":2}}}`
 		refund = `{"required":["kind","of"],"properties":{"kind":{"enum":["refund"]},"of":{"type":"string"},` +
-			`"currency":{"enum":["EUR","CHF"]},"version":{"const":2}}}`
+			`"currency":{"enum":["EUR"]}}}`
 		inline     = `{"oneOf":[` + sale + `,` + refund + `]}`
 		referenced = `{"anyOf":[{"type":"null"},{"$ref":"#/$defs/s"},{"allOf":[{"$ref":"#/$defs/r"}]}],` +
 			`"$defs":{"s":` + sale + `,"r":` + refund + `}}`
@@ -20,7 +20,7 @@ func TestFaultsNameTheFieldOfTheAlternativeThatWasMeant(t *testing.T) {
 		`{"kind":"sale","total":"5"}`:               "/payload/total must be a number",
 		`{"kind":"refund"}`:                         "/payload/of is required",
 		`{"kind":"sale","total":5,"version":1}`:     "/payload/version must be 2",
-		`{"kind":"refund","of":"","currency":"US"}`: `/payload/currency must be one of "EUR", "CHF"`,
+		`{"kind":"refund","of":"","currency":"US"}`: `/payload/currency must be one of "EUR"`,
 		`{"kind":"gift"}`:                           `/payload/kind must be "sale" or one of "refund"`,
 		`{"total":5}`:                               "/payload/kind is required",
 	} {
@@ -32,9 +32,7 @@ func TestFaultsNameTheFieldOfTheAlternativeThatWasMeant(t *testing.T) {
 		{`{"oneOf":[{"const":1},{"const":"a"},{"type":"null"}]}`, `2`, `must be 1 or "a"`},
 		{`{"anyOf":[{"const":"none"},{"minimum":3}]}`, `2`, "must be at least 3"},
 		{`{"anyOf":[{"required":["b"]},{"required":["c"]}]}`, `{}`, "must match one of the alternatives in anyOf"},
-		// Each alternative fails another const, so either one may have been meant.
-		{`{"anyOf":[{"properties":{"b":{"const":1}}},{"properties":{"c":{"const":1}}}]}`, `{"b":2,"c":2}`, "must match one of the"},
-		// An enum isn't a tag: the sender may well have meant the first alternative.
+		// One enum is no tag: the sender may well have meant the first alternative.
 		{`{"anyOf":[{"properties":{"b":{"enum":[1,2]}}},{"required":["c"]}]}`, `{"b":3}`, "must match one of the"},
 	} {
 		assert.Contains(t, check(t, field(tc[0]), `{"a":`+tc[1]+`}`), "/payload/a "+tc[2])

@@ -22,6 +22,8 @@ const maxFaults = 100
 // faultList collects the faults of a payload, or of a schema.
 type faultList struct {
 	faults []oncelog.FieldError
+	// tags is set for a payload.
+	tags tags
 	// doc is set for a schema, and base is the path in it of the part that was checked.
 	doc  any
 	base []string

@@ -20,11 +20,7 @@ func (v violation) Error() string { return string(v) }
 type wrongType struct{ violation }
 
 // wrongValue is the violation of an enum or a const.
-type wrongValue struct {
-	violation
-	// isConst means that only one value is allowed.
-	isConst bool
-}
+type wrongValue struct{ violation }
 
 // guard runs before the keywords of one subschema, and charges for them.
 //
@@ -100,7 +96,7 @@ func boundsCost(s *jsonschema.Schema) (steps int) {
 }
 
 func (m *meter) newChoice(rule string, values ...any) choice {
-	c := choice{keys: make(map[string]bool), other: wrongValue{violation(rule + listed(values)), len(values) == 1}}
+	c := choice{keys: make(map[string]bool), other: wrongValue{violation(rule + listed(values))}}
 	for _, v := range values {
 		c.keys[string(m.appendKey(nil, v))] = true
 	}

@@ -11,8 +11,8 @@ from numbers import Real
 from typing import Any
 from uuid import UUID
 
-# The standard encoder is fast, but can't write a Decimal as a number. So it writes a string with this mark at both ends,
-# and dumps removes the marks along with the quotes. No mark leaves this module, so nobody's text can contain one.
+# The standard encoder is fast, but can't write a Decimal as a number. So it writes a string with this mark at both
+# ends, and dumps removes the marks along with the quotes. No mark leaves this module, so no text can contain one.
 _MARK = secrets.token_hex(16)
 
 
@@ -47,7 +47,7 @@ class _Encoder(json.JSONEncoder):
                 raise ValueError(f"{value} is not a JSON number")
             return _MARK + str(value) + _MARK
         if isinstance(value, Mapping):
-            return dict(value)  # plain would merge names that become equal, which a node must reject.
+            return super().default(value)  # A dict would merge repeated names, which a node must reject.
         converted = plain(value)
         return super().default(value) if converted is value else converted
 
@@ -60,7 +60,7 @@ def dumps(value: object) -> str:
     try:
         return _encode(value).replace('"' + _MARK, "").replace(_MARK + '"', "")
     except TypeError:
-        # The standard encoder rejects a name such as a UUID.
+        # The standard encoder rejects other mappings than a dict, and a name such as a UUID.
         if isinstance(value, Mapping):
             return "{" + ",".join(f"{_name(name)}:{dumps(item)}" for name, item in value.items()) + "}"
         if isinstance(value, (list, tuple)):

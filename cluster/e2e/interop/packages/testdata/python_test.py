@@ -14,6 +14,7 @@ import threading
 import time
 import unittest
 import uuid
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from decimal import Decimal
@@ -127,11 +128,18 @@ class Blocking(Customer, unittest.TestCase):
     def test_a_decimal_is_a_number_and_text_stays_text(self):
         Price = enum.Enum("Price", dict(LOW=Decimal("0.10")))
         key = uuid.UUID(int=1)
-        value = {"a": [Decimal("1.50"), Price.LOW, "1.50", '"'], "b": MappingProxyType({key: Decimal("-1E+3"), 2: MARCH})}
+        proxy = MappingProxyType({key: Decimal("-1E+3"), 2: MARCH})
+        value = {"a": [Decimal("1.50"), Price.LOW, "1.50", '"'], "b": proxy}
         self.assertEqual(oncelog.dumps(value),
                          f'{{"a":[1.50,0.10,"1.50","\\""],"b":{{"{key}":-1E+3,"2":"2026-03-31T23:59:00+00:00"}}}}')
         self.assertRaises(ValueError, oncelog.dumps, [Decimal("NaN")])
         self.assertRaises(TypeError, oncelog.dumps, {Decimal(1): 1})
+
+    def test_a_mapping_with_repeated_names_is_rejected(self):
+        class Query(Mapping):
+            __len__, __iter__, __getitem__ = lambda _: 2, lambda _: iter(["item", "item"]), lambda _, name: "a"
+
+        self.assertRaises(oncelog.Invalid, log.publish, self.name, Query())
 
     def test_values_of_other_libraries_are_billed(self):
         class Integer:

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -129,13 +131,17 @@ func TestAnImportIsSortedInFewPasses(t *testing.T) {
 	}
 }
 
-func TestAFirstPageOrASortedLogNeedsNoLongRun(t *testing.T) {
+func TestAFirstOrSmallPageOrASortedLogNeedsNoLongRun(t *testing.T) {
 	t.Parallel()
 	scattered, sorted := openStore(t, vfs.NewMem()), openStore(t, vfs.NewMem())
 	newMonthImport(1, 40, 400).add(t, scattered, 8000)
 	fillLone(t, sorted, 3000)
 	for _, order := range []oncelog.Order{oncelog.ByTime, oncelog.ByTimeDescending} {
 		nextPage(t, scattered, &oncelog.Query{Order: order}, 200)
+		small := oncelog.Query{Order: order}
+		for range 3 {
+			nextPage(t, scattered, &small, 50)
+		}
 		for q := (oncelog.Query{Order: order}); len(nextPage(t, sorted, &q, 200)) > 0; {
 			require.Zero(t, read.CountRuns(sorted.reads))
 		}
@@ -143,11 +149,42 @@ func TestAFirstPageOrASortedLogNeedsNoLongRun(t *testing.T) {
 	require.Zero(t, read.CountRuns(scattered.reads))
 }
 
+func TestAPageArrivesEvenIfSortingAheadTakesTooLong(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, vfs.NewMem())
+		newMonthImport(1, 40, 400).add(t, s, 8000)
+		q := oncelog.Query{Order: oncelog.ByTime, Limit: read.BulkPage}
+		all, stalls := plainSort(t, s, oncelog.Query{Order: q.Order}), 0
+		for want := range slices.Chunk(all, q.Limit) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			// Only the work for later pages has a context of its own.
+			stall := func(stepCtx context.Context, step func() error) error {
+				if stepCtx == ctx {
+					return step()
+				}
+				stalls++
+				<-stepCtx.Done()
+				return stepCtx.Err()
+			}
+			var page []oncelog.Record
+			for r, err := range s.PacedEvents(ctx, q, stall) {
+				require.NoError(t, err)
+				page = append(page, r)
+				q.From = oncelog.Moment{Timestamp: r.Timestamp, ID: r.ID}
+			}
+			cancel()
+			require.Equal(t, want, page)
+		}
+		require.NotZero(t, stalls)
+	})
+}
+
 // beginLongRun returns a query whose next page has been read ahead.
 func beginLongRun(t *testing.T, s *Store, q oncelog.Query) oncelog.Query {
 	q.Order = oncelog.ByTime
-	nextPage(t, s, &q, 100)
-	nextPage(t, s, &q, 100)
+	nextPage(t, s, &q, read.BulkPage)
+	nextPage(t, s, &q, read.BulkPage)
 	require.Positive(t, read.CountRuns(s.reads).Records)
 	return q
 }

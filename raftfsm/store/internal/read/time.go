@@ -246,8 +246,6 @@ type timeSearch struct {
 	sorted int
 	// overlaps counts the spans that reached beyond the wanted events. Other searches read their blocks too.
 	overlaps int
-	// askForRun is nil, or reports whether there is room for a long run. It's only called once.
-	askForRun func() bool
 	// whole is nil, except in the search for a long run. That wants most spans of a block, so it reads all of them
 	// together, and notes the block's first id here.
 	whole map[uint64]bool
@@ -272,19 +270,17 @@ func (l *Log) searchTimes(ctx context.Context, run *sortedRun, q oncelog.Query, 
 	if err := l.beginSearch(search, q, min(left, SearchEvents)); err != nil {
 		return err
 	}
-	// Most readers of a first page never ask for the second. And the field index has its own way to skip blocks.
-	_, isByTime := search.blocks.(*timeScan)
-	if isByTime && (left > SearchEvents || !q.From.Timestamp.IsZero()) {
-		search.askForRun = func() bool { return l.runs.add(run, q) }
-	}
-	err := l.runSearch(ctx, search, pace)
-	if errors.Is(err, errScattered) {
-		if err = l.beginSearch(search, q, RunEvents); err == nil {
-			err = l.runSearch(ctx, search, pace)
-		}
-	}
-	if err != nil {
+	if err := l.runSearch(ctx, search, pace); err != nil {
 		return err
+	}
+	// Few readers of a first or small page want all the others.
+	isBulk := left > SearchEvents || left >= BulkPage && !q.From.Timestamp.IsZero()
+	if isBulk && search.isScattered() && l.runs.add(run, q) {
+		long, err := l.searchLong(ctx, q, pace)
+		if err != nil {
+			return err
+		}
+		search = cmp.Or(long, search)
 	}
 	search.sort()
 	run.keys, run.start = search.found, search.start
@@ -308,8 +304,27 @@ func (l *Log) searchTimes(ctx context.Context, run *sortedRun, q oncelog.Query, 
 	return nil
 }
 
-// errScattered ends a search that has to read many blocks for few events, once it has room for a long run.
-var errScattered = errors.New("the timestamps are scattered")
+// isScattered reports whether a finished search has read many blocks for few events, and the next one would read them again.
+func (s *timeSearch) isScattered() bool {
+	// The field index has its own way to skip blocks.
+	_, usesFields := s.blocks.(*fieldScan)
+	return !usesFields && s.overlaps >= manyOverlaps && (s.paused || len(s.found) == s.most)
+}
+
+// searchLong makes the search for a long run. It returns nil if that takes more than the spare time.
+func (l *Log) searchLong(ctx context.Context, q oncelog.Query, pace view.Pace) (*timeSearch, error) {
+	spare, cancel := withSpareTime(ctx)
+	defer cancel()
+	search := new(timeSearch)
+	err := l.beginSearch(search, q, RunEvents)
+	if err == nil {
+		err = l.runSearch(spare, search, pace)
+	}
+	if spare.Err() != nil {
+		return nil, nil //nolint:nilerr,nilnil // The caller has the result of an ordinary search.
+	}
+	return search, err
+}
 
 // isLong reports whether the search is for a long run.
 func (s *timeSearch) isLong() bool { return s.whole != nil }
@@ -361,7 +376,7 @@ func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	}
 	if most > SearchEvents {
 		search.whole = make(map[uint64]bool)
-		search.credit = -8 * manyOverlaps // a run must be worth the search that was abandoned for it
+		search.credit = -8 * manyOverlaps // a run must be worth the ordinary search that it replaces
 	}
 	switch {
 	case p.scan == nil: // nothing can match
@@ -471,12 +486,6 @@ func (l *Log) searchSome(ctx context.Context, search *timeSearch, pace view.Pace
 		})
 		if err != nil || !more {
 			return more, err
-		}
-		if search.askForRun != nil && search.overlaps >= manyOverlaps {
-			if search.askForRun() {
-				return false, errScattered
-			}
-			search.askForRun = nil
 		}
 		// Sorting takes long, so it runs while the database isn't borrowed.
 		if len(search.found) >= search.most*3/2 {

@@ -8,6 +8,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -24,6 +25,8 @@ const (
 	// RunEvents is the maximum number of keys in a long run, which take 8 MiB. windowBytes limits its records.
 	RunEvents   = 1 << 18
 	windowBytes = 16 << 20
+	// BulkPage is the smallest page that starts a long run. The packages for Python and TypeScript read such pages.
+	BulkPage = 200
 	// RunDenials is how many searches must go without a long run before they replace a run that has been idle
 	// all that time. If readers kept replacing each other's runs, all of them would be slower than without any.
 	RunDenials = 8
@@ -72,7 +75,14 @@ func (l *Log) readPart(
 	}
 	w := run.window.Load()
 	if w == nil || run.horizon != l.store.Horizon() || next < w.first || next >= w.first+len(w.records) {
-		if w, err = l.readAhead(ctx, q, run, next, pace); err != nil {
+		spare, cancel := withSpareTime(ctx)
+		defer cancel()
+		w, err = l.readAhead(spare, q, run, next, pace)
+		if err != nil && spare.Err() != nil {
+			run.ahead = 0
+			return l.readRecords(ctx, q, part, view.Unpaced)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -107,6 +117,16 @@ func (l *Log) readAhead(
 		run.window.Store(nil)
 	}
 	return w, nil
+}
+
+// withSpareTime returns a context for work that only serves later pages. It leaves half of the time for the current page,
+// or a reader with a short timeout would never get it.
+func withSpareTime(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Until(deadline)/2)
 }
 
 // DropRecords drops the records that were read ahead. Call it whenever the horizon changes, so that no removed or

@@ -71,6 +71,8 @@ func TestMinutesThatLookLikeMonthsAreRejected(t *testing.T) {
 	}
 	for _, text := range []string{
 		"retention.a.max-age = '36m'",
+		"retention.a.max-age = '13m'",
+		"retention.a.max-age = '60m'",
 		"meter.daily = {topic = 'call', window = 'day', keep = '3m'}",
 		"meter.monthly = {topic = 'call', window = 'month', keep = '24m'}",
 	} {

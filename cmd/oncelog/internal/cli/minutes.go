@@ -3,15 +3,26 @@ package cli
 import (
 	"fmt"
 	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// usualMonths has the minutes that are usually meant as months, each with the duration to write instead.
-var usualMonths = map[string]string{
-	"1m": "30d", "2m": "60d", "3m": "90d", "6m": "180d", "12m": "1y", "18m": "540d", "24m": "2y", "36m": "3y",
+// asMonths returns the duration to write if a text such as 13m is probably meant as months, or else "". Round minutes such
+// as 15m are plausible, unless they would be whole years.
+func asMonths(text string) string {
+	digits, isMinutes := strings.CutSuffix(text, "m")
+	switch n, err := strconv.Atoi(digits); {
+	case !isMinutes || err != nil || n <= 0 || n > 120:
+	case n%12 == 0:
+		return fmt.Sprintf("%dy", n/12)
+	case n%5 != 0:
+		return fmt.Sprintf("%dd", 30*n)
+	}
+	return ""
 }
 
 // minutesAsMonths matches an m where a date has its months, as in 1y6m or 6m15d.
@@ -21,8 +32,8 @@ var minutesAsMonths = regexp.MustCompile(`y[0-9.]+m($|[^s])|m[0-9.]+[wd]`)
 // an m is only rejected if expectsLong is set.
 func CheckMinutes(parameter, text string, expectsLong bool) error {
 	detail := "m means minutes; for months, write a number of days, such as "
-	switch months, isUsual := usualMonths[text]; {
-	case isUsual && expectsLong:
+	switch months := asMonths(text); {
+	case months != "" && expectsLong:
 		detail += fmt.Sprintf("%s, and for minutes, write %s", months, InSeconds(text))
 	case minutesAsMonths.MatchString(text):
 		detail += "90d"

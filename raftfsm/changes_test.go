@@ -138,3 +138,8 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 		`change the meter "wallet" (conditions, aliases) before you copy the events that followed, and stop protecting it`,
 	}, texts)
 }
+
+func TestARepeatedMeterHasAWindowThatNodesAccept(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, meterCommand(oncelog.Meter{Name: "m", Topics: []string{"a"}, Window: "2m", Keep: "30d"}), "120s")
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -137,6 +138,11 @@ func ruleCommand(r oncelog.RetentionRule) []string {
 }
 
 func meterCommand(m oncelog.Meter) []string {
+	// The nodes would take a window such as 2m for months.
+	if query.CheckWindow(&m) != nil {
+		length, _ := query.ParseDuration(m.Window)
+		m.Window = fmt.Sprintf("%.0fs", length.Seconds())
+	}
 	flags := slices.Concat(listFlag("topic", m.Topics), flagFor("where", m.Where...), flagFor("sum", m.Sum),
 		listFlag("by", m.By), flagFor("window", m.Window), flagFor("zone", m.Zone), flagFor("grants", m.Grants))
 	flags = slices.Concat(flags, listFlag("also-sum", m.Also.Sum), listFlag("min", m.Also.Min),

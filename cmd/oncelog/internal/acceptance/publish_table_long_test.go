@@ -59,7 +59,7 @@ func TestAPipeFromPsqlImportsATable(t *testing.T) {
 		}
 		require.Equal(t, strconv.Itoa(row), r.EventID)
 	}
-	require.Equal(t, `{"big":12345678901234567890,"text":"a|b\n\"c\" \\"}`, string(stored[0].Payload))
+	require.Equal(t, `{"big":12345678901234567890,"text":"a|b\n\"c\" \\"}`, string(stored[0].Payload)) //nolint:testifylint // each digit counts
 	require.Equal(t, "2025-12-19T06:36:16.388Z", stored[0].Timestamp.Format(time.RFC3339Nano), "without a zone, it's UTC")
 
 	pipe()

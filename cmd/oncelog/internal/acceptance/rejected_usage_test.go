@@ -212,3 +212,17 @@ func TestARefundThatABalanceWouldMissIsRejected(t *testing.T) {
 	u.run("meter change wallet -t usage,refund", cli.ExitGood)
 	assert.Contains(t, u.send(200, "POST /refunds", `{"topic":"usage","event_id":"r1"}`), `"wallet":"5"`)
 }
+
+func TestSavedEventsKeepTheUsageThatWasSkipped(t *testing.T) {
+	t.Parallel()
+	u := newAPIUser(t)
+	u.run("meter create wallet -t usage --sum usd --by customer --grants grant", cli.ExitGood)
+	const payload = `{"id":"a","customer":"acme","usd":"2,50"}`
+	const saved = `{"topic":"usage","event_id":"a","timestamp":"2026-12-01T00:00:00Z","source":"api","payload":` + payload + "}"
+	publish := func(input, flags string) int {
+		return do(t, input, strings.Fields("publish - --targets="+u.url+flags)...).status
+	}
+	assert.Equal(t, cli.ExitFailed, publish(saved, ""))
+	assert.Equal(t, cli.ExitFailed, publish(payload, " --as-is -t usage --event-id-from id"), "this is no saved event")
+	assert.Equal(t, cli.ExitGood, publish(saved, " --as-is"))
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/english"
 )
 
@@ -81,24 +79,11 @@ event, remove the schema until the replay is done.`,
 	return cmd
 }
 
-// lenientTransport asks the nodes to store usage that a balance can't count. The lost log had accepted it, and nobody can
-// correct it now.
-type lenientTransport struct{ *http.Transport }
-
-func newLenientTransport(t *http.Transport) http.RoundTripper { return lenientTransport{t} }
-
-// RoundTrip implements [http.RoundTripper].
-func (t lenientTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Add("Prefer", wire.Lenient)
-	return t.Transport.RoundTrip(r)
-}
-
 func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	if o.from == "" {
 		return cli.Usagef(`--from is required: the --to of "oncelog backup continuous", such as s3:bucket/oncelog`)
 	}
-	log, err := o.Open(client.WithTransport(newLenientTransport)) // this client waits for a node that is still starting
+	log, err := o.Open(cli.Lenient()) // this client waits for a node that is still starting
 	if err != nil {
 		return err
 	}

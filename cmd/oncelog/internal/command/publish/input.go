@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/shellwords"
 )
@@ -27,7 +28,7 @@ func publishInput(
 	if o.Timeout <= 0 {
 		return cli.Usagef("--timeout %s: must be more than 0", o.Timeout)
 	}
-	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output)}
+	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output), isCopy: o.asIs && payloads == nil}
 	p.progress = console.NewProgressLine(c, o.Output == cli.OutputJSON)
 	how, err := o.readOptions(payloads)
 	if err != nil {
@@ -87,6 +88,8 @@ type publication struct {
 	tally
 	rewrites eventfile.Rewrites
 	progress console.ProgressLine
+	// isCopy is set for complete events with --as-is, such as those that were saved from a log.
+	isCopy bool
 	// typed is set if a person types the events.
 	typed bool
 	// isTable is set if the input is a table of payloads.
@@ -293,7 +296,11 @@ func (p *publication) connect(ctx context.Context) (batchPublisher, error) {
 	if err := p.Targets.CheckRunning(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
-	log, err := p.Targets.Open()
+	var options []client.Option
+	if p.isCopy {
+		options = append(options, cli.Lenient())
+	}
+	log, err := p.Targets.Open(options...)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,6 @@ func warning(own, other Report) string {
 }
 
 func copyCommand(from string, after uint64, to string) string {
-	return fmt.Sprintf("oncelog events --targets %s --after %d --output json | oncelog publish - --targets %s",
+	return fmt.Sprintf("oncelog events --targets %s --after %d --output json | oncelog publish - --as-is --targets %s",
 		from, after, to)
 }

@@ -192,6 +192,6 @@ func TestAdviceKeepsTheOnlyCopy(t *testing.T) {
 	}
 	text := advice(old, fenceFor(old, restored, ruleStartsLater))
 	require.Contains(t, text, "oncelog events --targets http://old:8080 --consistency stale --after 90 "+
-		"--output json | oncelog publish - --targets http://new:8080")
+		"--output json | oncelog publish - --as-is --targets http://new:8080")
 	require.Contains(t, text, "oncelog unfence --targets http://old:8080")
 }

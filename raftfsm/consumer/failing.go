@@ -236,7 +236,11 @@ func (c *Change) failRedelivery(own *Consumer, p Redelivery, isDead bool, s Step
 // finishRedelivery records that an event that was claimed separately is done.
 func (c *Change) finishRedelivery(own *Consumer, id uint64, isDead bool) {
 	if !isDead {
-		c.forget(own, func(f *Failing) bool { return f.ID == id })
+		// After "dead retry", thousands of events are failing, so forget would take too long for each one.
+		if i, known := own.searchFailing(id); known {
+			c.Troubles = append(c.Troubles, Trouble{Consumer: own.Name, Failing: own.Failing[i], Over: true})
+			own.Failing = slices.Delete(own.Failing, i, i+1)
+		}
 		return
 	}
 	if i, found := slices.BinarySearch(own.Dead, id); found {

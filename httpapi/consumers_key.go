@@ -19,6 +19,9 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 		// A consumer with conditions may select rare events that do have the key, so only a likely typo counts.
 		if w.Parameter == "by" && (selectsAll || w.Code == oncelog.WarnDoubtful) {
 			detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because " + w.Detail
+			if !selectsAll { // The review has looked at other events too.
+				detail = "if the events of the consumer " + c.Name + " lack its key, they share one lane; in its topics, " + w.Detail
+			}
 			return []oncelog.Warning{{Code: oncelog.WarnMissingKey, Parameter: "key", Value: c.Key, Detail: detail}}
 		}
 	}

@@ -45,6 +45,7 @@ linters:
           files: ["${config-path}/raftfsm/**.go", "!$test"]
           allow:
             - github.com/oncelog/oncelog/internal/invariant
+            - github.com/oncelog/oncelog/internal/patience
             - github.com/oncelog/oncelog/raftfsm
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "the state machine stands only on the vocabulary"}
@@ -105,6 +106,7 @@ linters:
             - github.com/oncelog/oncelog/internal/loglimit
             - github.com/oncelog/oncelog/internal/lostreply
             - github.com/oncelog/oncelog/internal/pin
+            - github.com/oncelog/oncelog/internal/patience
             - github.com/oncelog/oncelog/internal/sleep
             - github.com/oncelog/oncelog/internal/textfile
             - github.com/oncelog/oncelog/raftfsm/query

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/patience"
 )
 
 // errPartial ends a search that has found some events, but takes too long to find the others.
@@ -68,7 +69,7 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 			}
 			return gone
 		})()
-		for record, err := range a.server.log.Events(ctx, q, oncelog.Stale) {
+		for record, err := range a.server.log.Events(patience.With(ctx, a.timeout), q, oncelog.Stale) {
 			if err != nil {
 				err = a.explain(ctx, err)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/patience"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 )
@@ -123,7 +124,7 @@ func TestAnImportIsSortedInFewPasses(t *testing.T) {
 		s := openStore(t, vfs.NewMem())
 		newMonthImport(1, 200, 0).add(t, s, events)
 		all := collect(t, s, oncelog.Query{})
-		for _, q := range []oncelog.Query{{Order: oncelog.ByTime, Limit: 200}, {Order: oncelog.ByTimeDescending}} {
+		for _, q := range []oncelog.Query{{Order: oncelog.ByTime, Limit: read.BulkPage + 1}, {Order: oncelog.ByTimeDescending}} {
 			want := ids(naive(all, oncelog.Query{Order: q.Order}))
 			visits := visitsOf(s, func() { require.True(t, slices.Equal(want, pagedIDs(t, s, q))) })
 			require.Less(t, visits, events/2, "%d events by %v", events, q.Order)
@@ -140,7 +141,7 @@ func TestAFirstOrSmallPageOrASortedLogNeedsNoLongRun(t *testing.T) {
 		nextPage(t, scattered, &oncelog.Query{Order: order}, 200)
 		small := oncelog.Query{Order: order}
 		for range 3 {
-			nextPage(t, scattered, &small, 50)
+			nextPage(t, scattered, &small, read.BulkPage-1)
 		}
 		for q := (oncelog.Query{Order: order}); len(nextPage(t, sorted, &q, 200)) > 0; {
 			require.Zero(t, read.CountRuns(sorted.reads))
@@ -154,10 +155,10 @@ func TestAPageArrivesEvenIfSortingAheadTakesTooLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openStore(t, vfs.NewMem())
 		newMonthImport(1, 40, 400).add(t, s, 8000)
-		q := oncelog.Query{Order: oncelog.ByTime, Limit: read.BulkPage}
+		q := oncelog.Query{Order: oncelog.ByTime, Limit: 2 * read.BulkPage}
 		all, stalls := plainSort(t, s, oncelog.Query{Order: q.Order}), 0
 		for want := range slices.Chunk(all, q.Limit) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			ctx := patience.With(t.Context(), time.Second)
 			// Only the work for later pages has a context of its own.
 			stall := func(stepCtx context.Context, step func() error) error {
 				if stepCtx == ctx {
@@ -173,10 +174,9 @@ func TestAPageArrivesEvenIfSortingAheadTakesTooLong(t *testing.T) {
 				page = append(page, r)
 				q.From = oncelog.Moment{Timestamp: r.Timestamp, ID: r.ID}
 			}
-			cancel()
 			require.Equal(t, want, page)
 		}
-		require.NotZero(t, stalls)
+		require.Equal(t, 1, stalls, "only one page loses time")
 	})
 }
 
@@ -289,7 +289,7 @@ func BenchmarkImportByTime(b *testing.B) {
 			newMonthImport(1, 1000, 200).add(b, s, events)
 			_, err := s.Flush()
 			require.NoError(b, err)
-			for _, q := range []oncelog.Query{{}, {Order: oncelog.ByTime}, {Order: oncelog.ByTime, Limit: 200}} {
+			for _, q := range []oncelog.Query{{}, {Order: oncelog.ByTime}, {Order: oncelog.ByTime, Limit: read.BulkPage + 1}} {
 				b.Run(fmt.Sprint("order=", q.Order, ",limit=", q.Limit), func(b *testing.B) {
 					for b.Loop() {
 						require.Len(b, pagedIDs(b, s, q), events)

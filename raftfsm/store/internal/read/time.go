@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/patience"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -273,13 +274,14 @@ func (l *Log) searchTimes(ctx context.Context, run *sortedRun, q oncelog.Query, 
 	if err := l.runSearch(ctx, search, pace); err != nil {
 		return err
 	}
-	// Few readers of a first or small page want all the others.
-	isBulk := left > SearchEvents || left >= BulkPage && !q.From.Timestamp.IsZero()
+	// Few readers of a first or small page want all the others. A page asks for one more event than it shows.
+	isBulk := left > SearchEvents || left > BulkPage && !q.From.Timestamp.IsZero()
 	if isBulk && search.isScattered() && l.runs.add(run, q) {
 		long, err := l.searchLong(ctx, q, pace)
 		if err != nil {
 			return err
 		}
+		run.isLong = long != nil
 		search = cmp.Or(long, search)
 	}
 	search.sort()
@@ -313,15 +315,16 @@ func (s *timeSearch) isScattered() bool {
 
 // searchLong makes the search for a long run. It returns nil if that takes more than the spare time.
 func (l *Log) searchLong(ctx context.Context, q oncelog.Query, pace view.Pace) (*timeSearch, error) {
-	spare, cancel := withSpareTime(ctx)
+	spare, cancel := patience.Spare(ctx)
 	defer cancel()
 	search := new(timeSearch)
 	err := l.beginSearch(search, q, RunEvents)
 	if err == nil {
 		err = l.runSearch(spare, search, pace)
 	}
-	if spare.Err() != nil {
-		return nil, nil //nolint:nilerr,nilnil // The caller has the result of an ordinary search.
+	if cause := context.Cause(spare); cause != nil && !errors.Is(cause, context.Canceled) {
+		l.runs.giveUp(q)
+		return nil, nil //nolint:nilnil // The caller has the result of an ordinary search.
 	}
 	return search, err
 }

@@ -8,9 +8,9 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/patience"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -40,7 +40,7 @@ type sortedRun struct {
 	isLast  bool
 	reached oncelog.Moment
 
-	// isLong means that the run is in the [runCache]. Only then does it read ahead.
+	// isLong means that the run is in the [runCache], and has had the time to read ahead so far.
 	isLong bool
 	// window is nil, or contains the records that were read ahead. ahead is its maximum size, and horizon the only
 	// horizon at which it's valid.
@@ -75,11 +75,11 @@ func (l *Log) readPart(
 	}
 	w := run.window.Load()
 	if w == nil || run.horizon != l.store.Horizon() || next < w.first || next >= w.first+len(w.records) {
-		spare, cancel := withSpareTime(ctx)
+		spare, cancel := patience.Spare(ctx)
 		defer cancel()
 		w, err = l.readAhead(spare, q, run, next, pace)
 		if err != nil && spare.Err() != nil {
-			run.ahead = 0
+			run.isLong = false // or each part would wait as long
 			return l.readRecords(ctx, q, part, view.Unpaced)
 		}
 		if err != nil {
@@ -119,16 +119,6 @@ func (l *Log) readAhead(
 	return w, nil
 }
 
-// withSpareTime returns a context for work that only serves later pages. It leaves half of the time for the current page,
-// or a reader with a short timeout would never get it.
-func withSpareTime(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, time.Until(deadline)/2)
-}
-
 // DropRecords drops the records that were read ahead. Call it whenever the horizon changes, so that no removed or
 // erased event stays in memory. It doesn't call the store.
 func (l *Log) DropRecords() {
@@ -151,12 +141,23 @@ func hashOf(q oncelog.Query) queryHash {
 type runCache struct {
 	mu  sync.Mutex
 	all []*sortedRun
+	// tooSlow is the last query whose reader couldn't wait for a long run. Its later pages don't try again.
+	tooSlow queryHash
+}
+
+func (c *runCache) giveUp(q oncelog.Query) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tooSlow = hashOf(q)
 }
 
 // add reports whether there is room for a new run. If so, the run becomes long, and is in use.
 func (c *runCache) add(run *sortedRun, q oncelog.Query) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.tooSlow == hashOf(q) {
+		return false
+	}
 	if len(c.all) == LongRuns {
 		for _, other := range c.all {
 			other.denials++

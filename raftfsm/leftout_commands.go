@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -138,9 +138,8 @@ func ruleCommand(r oncelog.RetentionRule) []string {
 }
 
 func meterCommand(m oncelog.Meter) []string {
-	// The nodes would take a window such as 2m for months.
-	if query.CheckWindow(&m) != nil {
-		length, _ := query.ParseDuration(m.Window)
+	// Next to a long keep, the nodes would take a window such as 2m for months.
+	if length, err := time.ParseDuration(m.Window); err == nil && length < time.Hour && m.Keep != "" {
 		m.Window = fmt.Sprintf("%.0fs", length.Seconds())
 	}
 	flags := slices.Concat(listFlag("topic", m.Topics), flagFor("where", m.Where...), flagFor("sum", m.Sum),

@@ -169,7 +169,7 @@ func TestBadSettings(t *testing.T) {
 		"nothing near":   {"", "", `colour = "x"`, `unknown setting "colour"; the settings are advertise-host, api-cert-file, `},
 		"file in a file": {"", "", `config = "x"`, `unknown setting "config"`},
 		"no quotes":      {"", "", "# a node\nname = n1 # the first", `oncelog.toml:2: name = n1 # the first: a text needs quotes; write name = "n1"`},
-		"a bare URL":     {"", "", `backup-to = s3://my-company-backups/oncelog`, `write backup-to = "s3://my-company-backups/oncelog"`},
+		"a bucket":       {"", "", `backup-to = s3://my-company-backups/oncelog`, `write backup-to = "s3://my-company-backups/oncelog"`},
 		"YAML":           {"", "", `data-dir: /data`, `oncelog.toml:1: data-dir: /data: a text needs quotes; write data-dir = "/data"`},
 		"not closed":     {"", "", "name = \"n1\"\njoin = [\"a:1\"", `oncelog.toml:2: join = ["a:1": this isn't TOML`},
 	} {

@@ -95,7 +95,7 @@ func (r *refundRun) add(ctx context.Context, indexes []int, original *oncelog.Re
 	return nil
 }
 
-// plan sets the result of a dry run or of an earlier refund, and adds any other refund to those that are planned.
+// plan sets the result of a dry run or of an earlier refund, and adds any other refund to r.planned.
 func (r *refundRun) plan(ctx context.Context, refund oncelog.Refund, original *oncelog.Record, result *oncelog.RefundResult) error {
 	if err := refund.Validate(); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (r *refundRun) findOriginal(ctx context.Context, refunding *metering.Refund
 	return nil
 }
 
-// publishPlanned publishes the planned refunds, except those that a check rejects.
+// publishPlanned publishes each planned refund, unless a check rejects it.
 func (r *refundRun) publishPlanned(ctx context.Context) error {
 	planned := r.planned
 	r.planned = nil

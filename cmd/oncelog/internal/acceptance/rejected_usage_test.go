@@ -223,6 +223,6 @@ func TestSavedEventsKeepTheUsageThatWasSkipped(t *testing.T) {
 		return do(t, input, strings.Fields("publish - --targets="+u.url+flags)...).status
 	}
 	assert.Equal(t, cli.ExitFailed, publish(saved, ""))
-	assert.Equal(t, cli.ExitFailed, publish(payload, " --as-is -t usage --event-id-from id"), "this is no saved event")
+	assert.Equal(t, cli.ExitFailed, publish(payload, " --as-is -t usage --event-id-from id"), "this isn't a saved event")
 	assert.Equal(t, cli.ExitGood, publish(saved, " --as-is"))
 }

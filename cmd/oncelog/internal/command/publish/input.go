@@ -88,7 +88,7 @@ type publication struct {
 	tally
 	rewrites eventfile.Rewrites
 	progress console.ProgressLine
-	// isCopy is set for complete events with --as-is, such as those that were saved from a log.
+	// isCopy is set for complete events with --as-is, such as a file that was saved from a log.
 	isCopy bool
 	// typed is set if a person types the events.
 	typed bool

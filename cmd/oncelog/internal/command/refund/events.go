@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -62,13 +63,20 @@ func (o *command) askAll(ctx context.Context, events []*event, dryRun bool) erro
 		}
 		charges = append(charges, e)
 	}
+	var mu sync.Mutex // guards done and report
+	done := uint64(0)
+	o.noteDone = func() {
+		mu.Lock()
+		defer mu.Unlock()
+		report(step, done, uint64(len(charges)))
+		done++
+	}
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(concurrency)
 	for i := 0; i < len(charges); i += batchSize {
 		if ctx.Err() != nil {
 			return cmp.Or(asking.Wait(), context.Cause(ctx))
 		}
-		report(step, uint64(i), uint64(len(charges)))
 		asking.Go(func() error { return o.askBatch(ctx, charges[i:min(i+batchSize, len(charges))], dryRun) })
 	}
 	return asking.Wait()
@@ -136,6 +144,7 @@ func send[Request, Response any](
 
 // setState records what a node has said about an event. It returns an error that isn't about this event.
 func (o *command) setState(e *event, receipt oncelog.RefundReceipt, err error, dryRun bool) error {
+	o.noteDone()
 	e.refundID = receipt.ID
 	e.amounts = oncelog.MeterTotals{}
 	isNegative := errors.Is(err, oncelog.ErrNegativeCharge)

@@ -23,6 +23,8 @@ type limitedNode struct {
 	interval time.Duration
 	// isOlder makes it a node of the last release.
 	isOlder bool
+	// shown has the progress of the command that uses this node.
+	shown strings.Builder
 
 	mu   sync.Mutex
 	left int
@@ -82,7 +84,7 @@ func refundAll(t *testing.T, node *limitedNode, targets ...string) (int, error) 
 	for i := range charges {
 		events = append(events, &event{Key: oncelog.Key{Topic: "usage", EventID: fmt.Sprint(i)}})
 	}
-	o := &command{to: "refund", log: log, console: &console.Console{Err: io.Discard}}
+	o := &command{to: "refund", log: log, console: &console.Console{Err: &node.shown}}
 	err = o.askAll(t.Context(), events, false)
 	return summarize(events, refunded).Charges, err
 }
@@ -91,7 +93,9 @@ func TestRefundsWaitForTheTokensRate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, isOlder := range []bool{false, true} {
-			done, err := refundAll(t, &limitedNode{interval: time.Second / 10, left: charges, isOlder: isOlder})
+			node := &limitedNode{interval: time.Second / 10, left: charges, isOlder: isOlder}
+			done, err := refundAll(t, node)
+			require.Contains(t, node.shown.String(), "refunding")
 			require.NoError(t, err)
 			require.Equal(t, charges, done)
 
@@ -129,8 +133,8 @@ func TestARefundThatAnOlderNodeWouldLoseIsNotSent(t *testing.T) {
 	defer log.Close()
 	for namedTo, want := range map[string]state{"": failed, "refund": refundable} {
 		e := &event{Key: oncelog.Key{Topic: "usage", EventID: "r1"}}
-		o := &command{to: "refund", namedTo: namedTo, log: log}
-		require.NoError(t, o.askBatch(t.Context(), []*event{e}, true))
+		o := &command{to: "refund", namedTo: namedTo, log: log, console: &console.Console{Err: io.Discard}}
+		require.NoError(t, o.askAll(t.Context(), []*event{e}, true))
 		require.Equal(t, want, e.state, e.reason)
 	}
 }

@@ -29,6 +29,8 @@ type command struct {
 	log     *client.Client
 	// responses counts the requests that have ended with a node's response, unless that was a failure of the cluster.
 	responses atomic.Uint64
+	// noteDone shows the progress of the current step, after each event.
+	noteDone func()
 }
 
 // NewCommand returns the command "oncelog refund".

@@ -117,11 +117,10 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	code, output := codeOf(t, page, "ts")
 	require.NoError(t, os.WriteFile(dir+"/readme.mjs", []byte(code), 0o600))
 	requireOutput(t, output, run(t, dir, env, node, "readme.mjs"))
-	for language, name := range map[string]string{"js": "test.mjs", "toml": "definitions.toml"} {
-		block, _ := codeOf(t, document(t, guideToTests), language)
-		require.NoError(t, os.WriteFile(dir+"/"+name, []byte(block), 0o600))
+	for _, name := range []string{"billing.test.mjs", "definitions.toml"} {
+		require.NoError(t, os.WriteFile(dir+"/"+name, []byte(document(t, "docs/examples/billing/"+name)), 0o600))
 	}
-	require.Contains(t, run(t, dir, append(env, binary(t)), node, "--test", "test.mjs"), "pass 1")
+	require.Regexp(t, "pass [1-9]", run(t, dir, append(env, binary(t)), node, "--test", "billing.test.mjs"))
 
 	// Every Node.js that the manifest allows can require the package, and errors survive a minifier.
 	require.Contains(t, document(t, "httpapi/typescript/package.json"), `"node": ">=20"`)

@@ -36,7 +36,7 @@ func (db *outboxDB) requireCopy(target string, flags ...string) (forCopy, forMov
 	before := db.Query(rows)
 	relay := db.relay(target, flags...)
 	forCopy = relay.err.Find(db.t, `this database may be a copy.*\n +(TRUNCATE .*)\n`)
-	forMove = relay.err.Find(db.t, `If the database has moved here, run:\n +(.*)\n`)
+	forMove = relay.err.Find(db.t, `If it's the original.*, run:\n +(.*)\n`)
 	require.Equal(db.t, cli.ExitFailed, relay.end())
 	require.Equal(db.t, before, db.Query(rows))
 	return forCopy, forMove

@@ -152,8 +152,9 @@ func (o *Outbox) CopyError() error { return &CopyError{o.tables} }
 // Error names both remedies.
 func (e *CopyError) Error() string {
 	state := postgres.TableText(e.tables.state)
-	return fmt.Sprintf("this database may be a copy, because its rows were last sent from another server. "+
+	return fmt.Sprintf("this database may be a copy, because its rows were last sent from another server, "+
+		"or before a restart, and the address or the log is new too. First check --targets. "+
 		"If it's a copy, as for staging, delete the original's events:\n  TRUNCATE %s, %s, %s;\n"+
-		"If the database has moved here, run:\n  UPDATE %s SET server = NULL;",
+		"If it's the original, as after a move or a restore of the cluster, run:\n  UPDATE %s SET server = NULL;",
 		postgres.TableText(e.tables.outbox), postgres.TableText(e.tables.sent), state, state)
 }

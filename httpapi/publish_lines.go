@@ -269,6 +269,9 @@ func (st *lineStream) answerBatch(ctx context.Context) error {
 func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 	ctx, cancel := context.WithTimeout(ctx, st.timeout)
 	defer cancel()
+	if prefers(st.request.Header, wire.Lenient) {
+		ctx = asLenient(ctx)
+	}
 	// Even a file may begin with a few lines, which no overload turns away.
 	if st.published > smallBodyBytes {
 		ctx = st.server.log.Continued(ctx)

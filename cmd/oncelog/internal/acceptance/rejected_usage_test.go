@@ -225,4 +225,8 @@ func TestSavedEventsKeepTheUsageThatWasSkipped(t *testing.T) {
 	assert.Equal(t, cli.ExitFailed, publish(saved, ""))
 	assert.Equal(t, cli.ExitFailed, publish(payload, " --as-is -t usage --event-id-from id"), "this isn't a saved event")
 	assert.Equal(t, cli.ExitGood, publish(saved, " --as-is"))
+
+	line, asLines := strings.Replace(saved, `"event_id":"a"`, `"event_id":"b"`, 1)+"\n", "Content-Type: application/x-ndjson"
+	u.send(422, "POST /publish/batch", line, asLines)
+	assert.Contains(t, u.send(200, "POST /publish/batch", line, asLines, "Prefer: handling=lenient"), `"stored"`)
 }

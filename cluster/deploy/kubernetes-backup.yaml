@@ -51,7 +51,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: registry.example/oncelog:0.13.0 # the same as the nodes'
+              image: registry.example/oncelog:0.14.0 # the same as the nodes'
               args: [backup, nightly, --dir, /backups, --keep, "7", --timeout, 5m]
               env:
                 # Not the service oncelog: each node must hear the outcome, and nodes with full disks aren't in it.

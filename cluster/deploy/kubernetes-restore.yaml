@@ -35,7 +35,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: restore
-          image: registry.example/oncelog:0.13.0 # the same as the nodes'
+          image: registry.example/oncelog:0.14.0 # the same as the nodes'
           # For a backup file, replace the third argument with /backups/NAME.backup, or with "-" for "kubectl attach".
           args: [backup, restore, "--from=$(ONCELOG_BACKUP_TO)", --name, oncelog-0, --data-dir, /data]
           stdin: true

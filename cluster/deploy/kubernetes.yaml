@@ -71,7 +71,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: oncelog}
       containers:
         - name: oncelog
-          image: registry.example/oncelog:0.13.0 # yours
+          image: registry.example/oncelog:0.14.0 # yours
           args: [serve]
           # ONCELOG_BACKUP_TO and the bucket's keys: see docs/containers.md.
           envFrom:

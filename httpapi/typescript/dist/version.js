@@ -1,1 +1,1 @@
-export const version = "0.13.0";
+export const version = "0.14.0";

@@ -1,1 +1,1 @@
-export const version: string = "0.13.0";
+export const version: string = "0.14.0";

@@ -50,7 +50,7 @@ func Current() Build {
 
 const (
 	// lastRelease is the newest version in CHANGELOG.md. Go only knows it if the repository has its tag.
-	lastRelease = "0.13.0"
+	lastRelease = "0.14.0"
 	// devel is the version of a program if Go doesn't know the commit of its source files.
 	devel = lastRelease + "+devel"
 )

@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"crypto/rand"
+	"fmt"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -98,6 +99,21 @@ func TestLostRowsAreResentInTheOrderOfTheLog(t *testing.T) {
 	restored := r.restore()
 	r.point(restored)
 	r.requireLog(restored, "1 2 3 direct 4 5")
+}
+
+func TestAResendKeepsUsageThatTheRestoredBalanceCannotCount(t *testing.T) {
+	t.Parallel()
+	r, _ := newRestorable(t)
+	const insertOdd = `INSERT INTO oncelog_outbox (topic, event_id, payload) VALUES ('order', '%s', '{"customer":"acme","usd":"2,50"}')`
+	r.Query(fmt.Sprintf(insertOdd, "odd"))
+	r.awaitSent()
+	restored := r.restore()
+	good(t, "", "meter", "create", "wallet", "-t=order", "--sum=usd", "--by=customer", "--grants=grant", "--targets="+restored)
+	r.point(restored)
+	r.requireLog(restored, "1 2 3 odd")
+
+	r.Query(fmt.Sprintf(insertOdd, "new"))
+	r.Await("new", `SELECT string_agg(event_id, ' ') FROM oncelog_outbox WHERE error IS NOT NULL`)
 }
 
 func TestABackupOfLastWeekLosesNoRow(t *testing.T) {

@@ -107,7 +107,7 @@ func (r *Relay) publish(ctx context.Context, b *batch) error {
 		r.size.grow()
 		return nil
 	}
-	receipts, err := r.publisher.PublishBatch(ctx, b.events)
+	receipts, err := r.publisherOf(b).PublishBatch(ctx, b.events)
 	return r.settle(b, receipts, err)
 }
 

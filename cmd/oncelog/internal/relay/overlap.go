@@ -41,7 +41,7 @@ func (r *Relay) start(ctx context.Context, b *batch) {
 	q := &request{batch: b, cancel: cancel}
 	q.running.Go(func() {
 		defer cancel()
-		q.receipts, q.err = r.publisher.PublishBatch(ctx, b.events)
+		q.receipts, q.err = r.publisherOf(b).PublishBatch(ctx, b.events)
 	})
 	r.pending = q
 }

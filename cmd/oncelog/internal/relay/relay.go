@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -66,6 +67,8 @@ type Relay struct {
 	outbox *outbox.Outbox
 	// checker retries its requests. publisher doesn't, because a retry could reach a restored log.
 	checker, publisher *client.Client
+	// resender is the publisher for lost rows. A log has accepted them once, so a balance must not reject them now.
+	resender *client.Client
 
 	size    batchSize
 	standby standby
@@ -98,15 +101,27 @@ func (r *Relay) openClients() error {
 	if err != nil {
 		return err
 	}
+	resender, err := r.Open(client.WithoutRetries(), client.WithPatience(r.Timeout), cli.Lenient())
+	if err != nil {
+		return err
+	}
 	r.closeClients()
-	r.checker, r.publisher = checker, publisher
+	r.checker, r.publisher, r.resender = checker, publisher, resender
 	return nil
+}
+
+func (r *Relay) publisherOf(b *batch) *client.Client {
+	if b.state.HasLost {
+		return r.resender
+	}
+	return r.publisher
 }
 
 func (r *Relay) closeClients() {
 	if r.checker != nil {
 		r.checker.Close()
 		r.publisher.Close()
+		r.resender.Close()
 	}
 }
 

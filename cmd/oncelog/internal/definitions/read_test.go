@@ -100,7 +100,7 @@ func TestFilesWorkAsEditorsSaveThem(t *testing.T) {
 
 func TestAnErrorRepeatsNoWebhookURL(t *testing.T) {
 	t.Parallel()
-	_, err := parse("d.toml", []byte("[consumer.a]\nto = https://hooks.example.com/services/T000/B000/SECRET\n"))
+	_, err := parse("d.toml", []byte("[consumer.a]\nto = http://a/SECRET\n"))
 	require.ErrorContains(t, err, "d.toml:2")
 	require.NotContains(t, err.Error(), "SECRET")
 }

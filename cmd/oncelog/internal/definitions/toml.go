@@ -112,7 +112,7 @@ var (
 	bareKey      = regexp.MustCompile(`^[\w-]+$`)
 	unquotedName = regexp.MustCompile(`^\s*\[(\w+)[. ]([^"'\]]+)\]`)
 	// unquotedValue only matches a bucket, or what is too short for a secret, even as a part of a path.
-	unquotedValue = regexp.MustCompile(`^\s*([\w-]+)\s*[=:]\s*([\w.*/:-]{1,24}|s3://[\w./-]+|(?:/[\w.-]{1,24})+)\s*(#.*)?$`)
+	unquotedValue = regexp.MustCompile(`^\s*([\w-]+)\s*[=:]\s*([\w.*:-]{1,24}|[\w.*/-]{1,24}|s3://[\w./-]+|(?:/[\w.-]{1,24})+)\s*(#.*)?$`)
 )
 
 // explainSyntax suggests a correction for a line that isn't TOML.

@@ -72,8 +72,9 @@ The input contains JSON objects, arrays of them, or CSV with the columns topic,
 event_id, timestamp, source and payload. It can be compressed with gzip or zstd.
 If any event of an array is invalid, none of them is published, unless the array
 is too large for one request (100,000 events or 32 MiB). You can also publish
-the output of "oncelog events --output json". The command then leaves out the
-notices of meters that have thresholds here, because they store their own.
+the output of "oncelog events --output json". Add --as-is then, which stores
+usage that a balance has skipped. The command leaves out the notices of meters
+that have thresholds here, because they store their own.
 
 The command checks a file first, and publishes nothing if a line is invalid or
 doubtful, such as a time without an offset. It then names the flags to add.
@@ -111,7 +112,7 @@ If a table or a log file is still being written, add --whole-lines.`,
   oncelog publish events.ndjson
   oncelog publish --topic order orders.csv --event-id-from /order_id
   tail -n +1 -F access.log | oncelog publish --topic nginx --lines -
-  oncelog events --output json | oncelog publish - --targets http://10.0.1.1:8080`,
+  oncelog events --output json | oncelog publish - --as-is --targets http://10.0.1.1:8080`,
 		Args:    checkArgs,
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {

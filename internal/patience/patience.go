@@ -14,6 +14,12 @@ func With(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, key{}, d)
 }
 
+// IsShort reports whether the reader has no time to spare, because even a step that can't be interrupted could take too long.
+func IsShort(ctx context.Context) bool {
+	d, isLimited := ctx.Value(key{}).(time.Duration)
+	return isLimited && d < time.Second
+}
+
 // errSpent differs from [context.DeadlineExceeded], after which a filtered search continues until it has made progress.
 var errSpent = errors.New("the spare time is up")
 

@@ -143,6 +143,11 @@ func TestAFirstOrSmallPageOrASortedLogNeedsNoLongRun(t *testing.T) {
 		for range 3 {
 			nextPage(t, scattered, &small, read.BulkPage-1)
 		}
+		small.Limit = 2 * read.BulkPage
+		for _, err := range scattered.Events(patience.With(t.Context(), time.Second/2), small) {
+			require.NoError(t, err)
+			require.Zero(t, read.CountRuns(scattered.reads), "the reader is in a hurry")
+		}
 		for q := (oncelog.Query{Order: order}); len(nextPage(t, sorted, &q, 200)) > 0; {
 			require.Zero(t, read.CountRuns(sorted.reads))
 		}

@@ -276,7 +276,7 @@ func (l *Log) searchTimes(ctx context.Context, run *sortedRun, q oncelog.Query, 
 	}
 	// Few readers of a first or small page want all the others. A page asks for one more event than it shows.
 	isBulk := left > SearchEvents || left > BulkPage && !q.From.Timestamp.IsZero()
-	if isBulk && search.isScattered() && l.runs.add(run, q) {
+	if isBulk && !patience.IsShort(ctx) && search.isScattered() && l.runs.add(run, q) {
 		long, err := l.searchLong(ctx, q, pace)
 		if err != nil {
 			return err

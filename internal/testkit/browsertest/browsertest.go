@@ -236,7 +236,8 @@ func (p *Page) do(steps ...chromedp.Action[chromedp.Void]) {
 }
 
 // patience limits each wait for the browser.
-const patience = time.Minute
+// After a slow response, the page rests for up to a minute (poll in api.js), and a change can need two refreshes.
+const patience = 3 * time.Minute
 
 // Value evaluates a JavaScript expression, which may use await, and returns its value as text.
 func (p *Page) Value(expression string) string {

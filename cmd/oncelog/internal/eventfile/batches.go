@@ -68,7 +68,8 @@ type Options struct {
 	// Unbatched returns each event immediately, for a person who types them.
 	Unbatched bool
 
-	// seenDates is what a [FirstPass] has found.
+	// isFile is set for both passes over a file. seenDates is what the [FirstPass] has found.
+	isFile    bool
 	seenDates evidence
 }
 

@@ -19,6 +19,7 @@ type FirstPass struct {
 // Check reads a file, and returns its doubts as a [*DoubtError], joined with its first invalid line. It updates o with
 // the order of the file's dates. If ctx ends, Check returns its error.
 func (f *FirstPass) Check(ctx context.Context, file io.Reader, o *Options) error {
+	o.isFile = true
 	b := NewBatches(file, *o)
 	b.dates.isSurvey = true
 	o.seenDates = b.dates.seen

@@ -86,6 +86,25 @@ func TestAFirstPassKeepsNoRowsAndCanBeCanceled(t *testing.T) {
 	require.Less(t, heap[1], heap[0]+400_000, "fewer than eight bytes per row")
 }
 
+func TestTheOrderOfAFileDependsOnAllItsRows(t *testing.T) {
+	t.Parallel()
+	// Only the first row is a day ahead.
+	table := "day,usd\n2026-11-02,1\n" + strings.Repeat("2026-11-01,1\n", 2*trendRows)
+	require.Contains(t, checked(Payloads{Rows: true}, table), "--any-order")
+
+	table += "2026-11-02,1\n2026-11-03,1\n"
+	o := Options{Payloads: &Payloads{Topic: "t", Source: "s", Rows: true}}
+	require.NoError(t, firstPass(table, &o))
+	b := NewBatches(strings.NewReader(table), o)
+	go b.Run(t.Context())
+	for {
+		if _, err := b.Next(t.Context()); err != nil {
+			require.ErrorIs(t, err, io.EOF)
+			return
+		}
+	}
+}
+
 func TestAPipeHoldsItsFirstRowsUntilTheyShowTheirOrder(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -138,14 +138,14 @@ func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 	return e, nil
 }
 
-// followOrder judges the order of the first rows, which a pipe holds back, and of all rows when reading stops.
+// followOrder judges the order of all rows when reading stops. A pipe can't wait for that, so its first rows are judged too.
 func (t *table) followOrder(r row) {
 	if t.trends == nil {
 		t.trends = newTrends(r.columns, t.timeFields(), t.dates.options.DateOrder)
 		t.findings.judge = t.doubtOrder
 	}
 	t.trends.add(r.fields)
-	if t.trends.rows == trendRows {
+	if t.trends.rows == trendRows && !t.dates.options.isFile {
 		t.doubtOrder()
 	}
 }

@@ -20,12 +20,6 @@ type ParallelScan = read.ParallelScan
 // ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
 type ScanWorker = read.ScanWorker
 
-// Fold receives the events of a [ScanWorker].
-type Fold = read.Fold
-
-// ColumnFold is a [Fold] that also accepts columns.
-type ColumnFold = read.ColumnFold
-
 // Coverage reports how far the index's files have come.
 type Coverage = fieldindex.Coverage
 

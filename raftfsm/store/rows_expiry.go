@@ -122,14 +122,6 @@ func (t *txn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
 	return forgotten
 }
 
-// UsesFunctions reports whether the store has had a meter that version 0.7.0 can't count: one with several
-// functions, with rows that expire, or with a window such as 6h.
-func (s *Store) UsesFunctions() bool {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	return s.applied.raised >= version.Functions
-}
-
 // FindExpiredRows returns a meter's expired rows, beginning at a key from an earlier call, or at nil. It stops after
 // visiting most rows, and returns the key at which to continue, or nil after the last row.
 func (s *Store) FindExpiredRows(

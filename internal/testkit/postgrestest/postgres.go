@@ -122,8 +122,11 @@ func (s *Server) Query(sql string) string {
 // Await waits until [Server.Query] returns want.
 func (s *Server) Await(want, sql string) {
 	s.t.Helper()
+	// A new connection costs the server far more than a query, so the attempts share one.
+	session := session{database: s.Database}
+	defer session.close(s.t.Context())
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		rows, err := query(s.t.Context(), s.Database, sql)
+		rows, err := session.query(s.t.Context(), sql)
 		require.NoError(t, err)
 		require.Equal(t, want, rows)
 	}, 5*time.Minute, 25*time.Millisecond, sql)

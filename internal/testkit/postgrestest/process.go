@@ -75,12 +75,30 @@ func (p *process) Kill() {
 
 // query returns the rows of the last statement in sql, as [Server.Query] does.
 func query(ctx context.Context, database, sql string) (string, error) {
-	conn, err := pgconn.Connect(ctx, database)
-	if err != nil {
-		return "", err
+	s := session{database: database}
+	defer s.close(ctx)
+	return s.query(ctx, sql)
+}
+
+// session connects when it's first used, and again after its connection has broken.
+type session struct {
+	database string
+	conn     *pgconn.PgConn
+}
+
+func (s *session) close(ctx context.Context) {
+	if s.conn != nil {
+		_ = s.conn.Close(context.WithoutCancel(ctx))
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	results, err := conn.Exec(ctx, sql).ReadAll()
+}
+
+func (s *session) query(ctx context.Context, sql string) (_ string, err error) {
+	if s.conn == nil || s.conn.IsClosed() {
+		if s.conn, err = pgconn.Connect(ctx, s.database); err != nil {
+			return "", err
+		}
+	}
+	results, err := s.conn.Exec(ctx, sql).ReadAll()
 	if err != nil || len(results) == 0 {
 		return "", err
 	}

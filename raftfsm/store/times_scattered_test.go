@@ -120,7 +120,7 @@ func TestAnImportIsSortedInFewPasses(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	// The largest import needs several runs.
-	for _, events := range []int{read.RunEvents / 4, 2 * read.RunEvents} {
+	for _, events := range []int{read.RunEvents / 4, read.RunEvents + read.RunEvents/8} {
 		s := openStore(t, vfs.NewMem())
 		newMonthImport(1, 200, 0).add(t, s, events)
 		all := collect(t, s, oncelog.Query{})

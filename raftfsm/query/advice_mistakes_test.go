@@ -3,12 +3,24 @@ package query_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
+
+func TestAFieldInAListIsNeverToldToUseQuotes(t *testing.T) {
+	t.Parallel()
+	check := func(where string) error { return query.CheckSelection([]string{where}, time.Time{}, time.Time{}) }
+	require.NoError(t, check("items[].gift?=yes"))
+	require.ErrorContains(t, check("gift?=yes"), `the ? is part of the field's name`)
+	require.ErrorContains(t, check("gift?=yes"), `write "gift?"=yes`)
+	err := check("items[].sku^=A")
+	require.ErrorContains(t, err, "the ^ is part of the field's name")
+	require.NotContains(t, err.Error(), "write")
+}
 
 // A review only sees recent events, so the scan may find a field that only old events have.
 func TestAScanCanShowThatAFieldExists(t *testing.T) {

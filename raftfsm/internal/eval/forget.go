@@ -68,6 +68,9 @@ func Doubt(text string) string {
 	}
 	written := habit.Condition{Field: c.WrittenName(), Operator: c.Operator.String()}
 	if advice := habit.InName(written, c.Name); advice != "" && !c.QuotedName {
+		if c.Field.Origin == InList { // with quotes, it would be another field
+			return advice
+		}
 		c.QuotedName = true
 		return advice + "; if the field has this name, write " + c.String()
 	}

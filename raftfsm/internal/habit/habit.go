@@ -97,8 +97,9 @@ var nameHabits = []habit{
 	when(presences, `(?i)\s(?:is|equals|-?(?:eq|ne|[gl][te]|gte|lte))\s|\s-?\d+$|[≠≥≤＝]`,
 		"this only tests whether a field with that name exists; the operators are =, !=, <, <=, >, >= and ~"),
 	when(orders, `^(.+)-$`, "there is no ->; write a path with dots, as in user.country=DE"),
-	when(anyOperator, `^(.*\S)\s*([:^*$@?!])$`,
-		"the $2 is part of the field's name; the operators are =, !=, <, <=, >, >= and ~"),
+	// A question such as items[].gift? can't be quoted, because a quoted name doesn't look into lists.
+	when(anyOperator, `\S\s*([:^*$@!])$|^[^[]+(\?)$`,
+		"the $1$2 is part of the field's name; the operators are =, !=, <, <=, >, >= and ~"),
 	when(orders, `^-?[\d.]+$`, "the field comes first; for a range, give ms>100 and ms<500 separately"),
 	when(anyOperator, `^(.+)\[(?:\*|\?|:)\](.*)$`, "for any element of a list, write $1[]$2"),
 	when(anyOperator, `\[(?:-\d+|\d*:\d*|0\d+)\]`,

@@ -9,6 +9,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestAnOutboxCanBeCreatedAgainAfterItsTablesAreDropped(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	db.Query(`DROP TABLE oncelog_outbox, oncelog_outbox_sent, oncelog_outbox_state; CREATE USER app;
+		ALTER FUNCTION oncelog_outbox_order OWNER TO app; ALTER FUNCTION oncelog_outbox_utf8 OWNER TO app`)
+	db.Query(good(t, "", "relay", "schema"))
+	db.Query(`INSERT INTO oncelog_outbox (topic, payload) VALUES ('order', '{}')`)
+	require.Equal(t, "1", db.Query(`SELECT id FROM oncelog_outbox`))
+	require.Equal(t, "postgres", db.Query(`SELECT DISTINCT proowner::regrole FROM pg_proc WHERE proname LIKE 'oncelog%'`))
+}
+
 // The trigger runs as the superuser here. The writer may create objects in public, as before PostgreSQL 15.
 func TestAWriterCannotBorrowTheTriggersRole(t *testing.T) {
 	t.Parallel()

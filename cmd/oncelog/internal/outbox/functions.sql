@@ -1,5 +1,8 @@
+-- The functions outlive dropped tables, so they replace any earlier ones. Each
+-- also gets a new owner, or the earlier one could change it.
+
 -- Returns NULL for a text that has no equivalent in UTF-8.
-CREATE FUNCTION {utf8}(value text) RETURNS text
+CREATE OR REPLACE FUNCTION {utf8}(value text) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     PERFORM convert_to(value, 'UTF8');
@@ -7,13 +10,14 @@ BEGIN
 EXCEPTION WHEN data_exception THEN
     RETURN NULL;
 END $$;
+ALTER FUNCTION {utf8} OWNER TO CURRENT_USER;
 GRANT EXECUTE ON FUNCTION {utf8} TO PUBLIC;
 
 -- Gives a row its id at the commit, when its transaction holds all of its
 -- locks. It runs as its owner, so that writers only need INSERT. Each call has
 -- exact types, so that no other role's function can be chosen.
 -- Without enable_seqscan, a plan from an empty table would scan a backlog.
-CREATE FUNCTION {order}() RETURNS trigger
+CREATE OR REPLACE FUNCTION {order}() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER
 SET enable_seqscan = off SET jit = off AS $$
 DECLARE
@@ -59,6 +63,7 @@ BEGIN
     USING NEW.id;
     RETURN NULL;
 END $$;
+ALTER FUNCTION {order} OWNER TO CURRENT_USER;
 REVOKE ALL ON FUNCTION {order} FROM PUBLIC;
 
 -- The function ignores a writer's search path and temporary tables.

@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-func TestAFieldInAListIsNeverToldToUseQuotes(t *testing.T) {
+func TestAFieldInAListNeverGetsQuotes(t *testing.T) {
 	t.Parallel()
 	check := func(where string) error { return query.CheckSelection([]string{where}, time.Time{}, time.Time{}) }
 	require.NoError(t, check("items[].gift?=yes"))
@@ -20,6 +20,9 @@ func TestAFieldInAListIsNeverToldToUseQuotes(t *testing.T) {
 	err := check("items[].sku^=A")
 	require.ErrorContains(t, err, "the ^ is part of the field's name")
 	require.NotContains(t, err.Error(), "write")
+
+	saved := []string{"price$>5", "items[].price$>5", "items[].size=None"}
+	require.Equal(t, []string{`"price$">5`, "items[].price$>5", `items[].size="None"`}, query.Literal(saved))
 }
 
 // A review only sees recent events, so the scan may find a field that only old events have.

@@ -31,7 +31,8 @@ func Literal(where []string) []string {
 		quotedName := c
 		quotedName.QuotedName = true
 		c.Quoted = c.Quoted || eval.Doubt(quotedName.String()) != ""
-		c.QuotedName = c.QuotedName || eval.Doubt(c.String()) != ""
+		// A quoted name doesn't look into lists, so it would select other events.
+		c.QuotedName = c.QuotedName || c.Field.Origin != eval.InList && eval.Doubt(c.String()) != ""
 		literal[i] = c.String()
 	}
 	return literal

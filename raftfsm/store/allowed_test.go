@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 )
 
 // A reader with access to more than read.ManyTopics topics must still get all of their events.
 func TestManyAllowedTopics(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	for i := range read.ManyTopics + 10 {

@@ -115,6 +115,7 @@ func requireKept(t *testing.T, s *Store, want ...uint64) {
 }
 
 func TestEmptiedBlocksBecomeRunsOnceTheVersionAllowsIt(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	s.stopBackground()

@@ -13,10 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 )
 
 func TestANarrowTotalReadsNoMoreWithColumns(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const fileIDs = 1 << 15
 	with := openWithFiles(t, vfs.NewMem(), fileIDs, Options{Columns: []string{"customer", "usd"}})

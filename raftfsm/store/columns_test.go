@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -203,6 +204,7 @@ func TestARangeWithFewEventsLeftGetsNoColumns(t *testing.T) {
 }
 
 func TestLongValuesMakeBatchesShort(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := openUsage(t, vfs.NewMem())
 	addUsage(t, s, 100, func(int) string { return strings.Repeat("x", eval.FoldBytes/32) })

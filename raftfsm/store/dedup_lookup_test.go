@@ -109,6 +109,7 @@ func rewriteAsEarlierRelease(t *testing.T, disk vfs.FS) {
 }
 
 func TestLookupsReadLittleRightAfterAStart(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const stored = 40_000
 	today := diskWithKeys(t, stored)

@@ -68,6 +68,7 @@ func requireNearCostByID(t *testing.T, s *Store, q oncelog.Query, byID, byTime o
 }
 
 func TestACustomerAtTheOtherEndOfTheLogCostsNoScan(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const events = 40_000
 	s := indexedBy(t, events, 4000, func(n int) call {
@@ -84,6 +85,7 @@ func TestACustomerAtTheOtherEndOfTheLogCostsNoScan(t *testing.T) {
 }
 
 func TestASteadyCustomersLastErrorCostsNoScan(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := indexedBy(t, 40_000, 4000, func(n int) call {
 		c := call{customer: fmt.Sprint("c", n%200), status: "ok", second: n}
@@ -122,6 +124,7 @@ func TestAShortSpanCostsNoMoreWithTheIndex(t *testing.T) {
 }
 
 func TestASmallCustomersListReadsTheNewestEventsOnce(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	callOf := func(n int) call { return call{customer: fmt.Sprint("c", n%2000), second: n} }
 	s := indexedBy(t, 20_000, 20_000, callOf)
@@ -133,6 +136,7 @@ func TestASmallCustomersListReadsTheNewestEventsOnce(t *testing.T) {
 
 // The time index knows nothing about positions, so its trial must end after a fixed number of entries.
 func TestAFewEarlyPositionsInALongSpanCostLittle(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := indexedBy(t, 40_000, 4000, func(n int) call { return call{customer: fmt.Sprint("c", n%200), second: n} })
 	q := oncelog.Query{Where: []string{"customer=c7"}, Order: oncelog.ByTimeDescending, Before: 1000, Until: time.Unix(39_000, 0), Limit: 50}
@@ -155,6 +159,7 @@ func manyFiles(t *testing.T) *Store {
 var newCustomer = oncelog.Query{Where: []string{"customer=new"}, Order: oncelog.ByTime, Limit: 1000}
 
 func TestAFileThatIsReplacedDuringAListCostsNoScan(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := manyFiles(t)
 	want, usualVisits := listWithCost(t, s, newCustomer)
@@ -183,6 +188,7 @@ func TestAFileThatIsReplacedDuringAListCostsNoScan(t *testing.T) {
 
 // The HTTP API ends a search by canceling its context, which has no deadline.
 func TestAListByTimestampEndsOnTimeWithTheIndex(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := manyFiles(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -224,6 +230,7 @@ func TestACustomersLongListDoesNotWaitForScans(t *testing.T) {
 
 // Each page first reads all blocks that overlap its start, so it must not end right after that.
 func TestALateSearchOfUnsortedEventsAdvancesFar(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const events = 60_000
 	s := openStore(t, vfs.NewMem())

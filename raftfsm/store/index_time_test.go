@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // callsByClock returns a store with 20,000 events in blocks of 10, and those events. One in 500 is from the customer
@@ -61,6 +62,7 @@ func TestAListByTimestampUsesTheIndexForASmallCustomer(t *testing.T) {
 }
 
 func TestALargeCustomersListByTimestampStillReadsFewBlocks(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s, all := callsByClock(t, func(n int) int { return n })
 	q := oncelog.Query{Where: []string{"customer=large"}, Order: oncelog.ByTimeDescending, Limit: 30}
@@ -72,6 +74,7 @@ func TestALargeCustomersListByTimestampStillReadsFewBlocks(t *testing.T) {
 
 // With a late event in each file, even the shortest span overlaps them all.
 func TestANarrowListByTimestampSkipsFilesWithLateEvents(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := openIndexed(t, vfs.NewMem(), 100, "customer")
 	for range 200 {

@@ -156,6 +156,7 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 
 // Imports often have nothing but a date.
 func TestPagesOfEqualTimestampsCostNoMoreThanOthers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	var entries []entry

@@ -210,6 +210,7 @@ func TestRemovedEventsAreStillDuplicates(t *testing.T) {
 // TestDiskSpaceComesBack checks that the disk space of removed events is freed even if no new
 // events arrive, and even if the same blocks contain another topic that is kept forever.
 func TestDiskSpaceComesBack(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, keepOther := range []bool{false, true} {
 		fs := vfs.NewMem()

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
@@ -35,6 +36,7 @@ func randomSpending(random *rand.Rand) (step Step) {
 // One store caches nothing, one a few rows, and one all of them. One of them is restarted now and then,
 // and a row can be used before and after it's forgotten in the same transaction.
 func TestNoResultDependsOnTheRowCache(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	var want []any
 	for _, size := range []int64{1, 8 << 10, 0} {
@@ -67,6 +69,7 @@ func TestNoResultDependsOnTheRowCache(t *testing.T) {
 }
 
 func TestOnlyNewRowsMakeAStartedStoreReadAllRows(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()

@@ -133,6 +133,7 @@ func TestAnImportIsSortedInFewPasses(t *testing.T) {
 }
 
 func TestAFirstOrSmallPageOrASortedLogNeedsNoLongRun(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	scattered, sorted := openStore(t, vfs.NewMem()), openStore(t, vfs.NewMem())
 	newMonthImport(1, 40, 400).add(t, scattered, 8000)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
@@ -72,6 +73,7 @@ func receivedTables(t *testing.T, disk vfs.FS, blocks int) *Partial {
 }
 
 func TestVerifyingACopyOpensFewFiles(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := receivedTables(t, &fewFiles{FS: vfs.NewMem(), limit: 200}, 300)
 	_, err := p.Verify(t.Context(), func(float64) {})

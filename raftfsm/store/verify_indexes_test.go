@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
@@ -78,6 +79,7 @@ func requireRejectedEverywhere(t *testing.T, s *Store, fs vfs.FS, reason string)
 }
 
 func TestVerifyOnlyLooksUpToNameADifference(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := storeToVerify(t, vfs.NewMem(), 5000)
 	db := &countedGets{Reader: s.gen.db}

@@ -25,6 +25,13 @@ func TestAFieldInAListNeverGetsQuotes(t *testing.T) {
 	require.Equal(t, []string{`"price$">5`, "items[].price$>5", `items[].size="None"`}, query.Literal(saved))
 }
 
+func TestAnExclamationMarkInANameNeverJoinsTheOperator(t *testing.T) {
+	t.Parallel()
+	saved := []string{"Done! =yes", `Done! ="yes"`, "Done!=yes"}
+	require.Equal(t, []string{"Done! = yes", `Done! = "yes"`, "Done!=yes"}, query.Canonical(saved))
+	require.Equal(t, []string{`"Done!"=yes`, `"Done!"="yes"`, "Done!=yes"}, query.Literal(saved))
+}
+
 // A review only sees recent events, so the scan may find a field that only old events have.
 func TestAScanCanShowThatAFieldExists(t *testing.T) {
 	t.Parallel()

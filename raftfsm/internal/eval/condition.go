@@ -91,12 +91,21 @@ func (c *Condition) String() string {
 		return "!" + c.WrittenName()
 	case c.Operator == Present:
 		return c.WrittenName()
+	case c.Operator == Equal && strings.HasSuffix(c.WrittenName(), "!"): // else it would become !=
+		return c.WrittenName() + " = " + c.writtenOperand()
 	case c.Quoted:
-		return c.WrittenName() + c.Operator.String() + quote(c.Operand)
+		return c.WrittenName() + c.Operator.String() + c.writtenOperand()
 	case strings.IndexAny(c.Operand, "=<>~") == 0 || c.Operator == Contains && c.Name[0] == '/':
 		return c.WrittenName() + " " + c.Operator.String() + " " + c.Operand // else they could merge
 	}
 	return c.WrittenName() + c.Operator.String() + c.Operand
+}
+
+func (c *Condition) writtenOperand() string {
+	if c.Quoted {
+		return quote(c.Operand)
+	}
+	return c.Operand
 }
 
 // quote returns a text as a JSON string.

@@ -264,6 +264,15 @@ func aliveMessage(m oncelog.Member, cluster, raftAddr string) []byte {
 func TestAttacksNeedTheSecret(t *testing.T) {
 	viewOf := func(t *testing.T, c *cluster.Cluster) oncelog.Cluster {
 		t.Helper()
+		// An attack needs the log's last index, so the leader's own entry must not arrive after the view.
+		require.NoError(t, c.Await(t.Context(), "the record of the members' versions", func(context.Context) error {
+			for _, n := range c.Nodes() {
+				if count, err := rig.CountLogged(n, `the members know" members=3`); count > 0 || err != nil {
+					return err
+				}
+			}
+			return errors.New("no node has written it")
+		}))
 		_, err := c.Nodes()[0].Client().Publish(t.Context(), rig.Event("before", "the attack"))
 		require.NoError(t, err)
 		stats, err := c.WaitCaughtUp(t.Context())

@@ -28,11 +28,16 @@ func Literal(where []string) []string {
 		if err != nil || eval.Doubt(text) == "" {
 			continue
 		}
+		// Once the name has quotes, any doubt is about the value.
 		quotedName := c
 		quotedName.QuotedName = true
-		c.Quoted = c.Quoted || eval.Doubt(quotedName.String()) != ""
+		if eval.Doubt(quotedName.String()) != "" {
+			c.Quoted = true
+		}
 		// A quoted name doesn't look into lists, so it would select other events.
-		c.QuotedName = c.QuotedName || c.Field.Origin != eval.InList && eval.Doubt(c.String()) != ""
+		if c.Field.Origin != eval.InList && eval.Doubt(c.String()) != "" {
+			c.QuotedName = true
+		}
 		literal[i] = c.String()
 	}
 	return literal

@@ -86,26 +86,32 @@ func (c *Condition) WrittenName() string {
 
 // String returns the condition in its usual spelling.
 func (c *Condition) String() string {
+	name, operator, operand := c.WrittenName(), c.Operator.String(), c.Operand
+	if c.Quoted {
+		operand = quote(operand)
+	}
 	switch {
 	case c.Operator == Absent:
-		return "!" + c.WrittenName()
+		return "!" + name
 	case c.Operator == Present:
-		return c.WrittenName()
-	case c.Operator == Equal && strings.HasSuffix(c.WrittenName(), "!"): // else it would become !=
-		return c.WrittenName() + " = " + c.writtenOperand()
-	case c.Quoted:
-		return c.WrittenName() + c.Operator.String() + c.writtenOperand()
-	case strings.IndexAny(c.Operand, "=<>~") == 0 || c.Operator == Contains && c.Name[0] == '/':
-		return c.WrittenName() + " " + c.Operator.String() + " " + c.Operand // else they could merge
+		return name
+	case c.needsSpaces():
+		return name + " " + operator + " " + operand
 	}
-	return c.WrittenName() + c.Operator.String() + c.Operand
+	return name + operator + operand
 }
 
-func (c *Condition) writtenOperand() string {
-	if c.Quoted {
-		return quote(c.Operand)
+// needsSpaces reports whether the operator could otherwise merge with one of its sides.
+func (c *Condition) needsSpaces() bool {
+	switch {
+	case c.Operator == Equal && !c.QuotedName && strings.HasSuffix(c.Name, "!"): // as in !=
+		return true
+	case c.Quoted:
+		return false
+	case c.Operator == Contains && c.Name[0] == '/': // as in a pointer's escape ~1
+		return true
 	}
-	return c.Operand
+	return strings.IndexAny(c.Operand, "=<>~") == 0
 }
 
 // quote returns a text as a JSON string.

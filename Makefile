@@ -97,7 +97,7 @@ help-all: ## list all targets
 # With the tests' flags, including their tag, Go compiles each package once for both.
 .PHONY: build-quick
 build-quick:
-	@echo "Building $(BIN). The first build takes a minute or two."
+	@echo "Building $(BIN). The first build takes a few minutes."
 	@$(GO_BUILD) -tags $(INVARIANTS) -o $(BIN) ./cmd/oncelog
 
 ##@ Build and package

@@ -85,6 +85,19 @@ func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 	return e, nil
 }
 
+// requestedErasure returns what a person has asked an EraseEvents to erase, for those who repeat it in another log.
+func (o *Operation) requestedErasure() ErasurePlan {
+	e, _ := decodeErasure(o.Argument) // check has accepted it
+	// Expired adds the dead letters and failing events that retention has removed. Nobody has named those, and the other
+	// log may still have them.
+	if e.Expired {
+		e.Events = slices.DeleteFunc(e.Events, isRemoved)
+	}
+	return e
+}
+
+func isRemoved(e store.ErasedEvent) bool { return e.Topic == store.RemovedTopic }
+
 // appendText appends up to 255 bytes of a text, after their number as a u8.
 func appendText(dst []byte, text string) []byte {
 	text = text[:min(len(text), 255)]

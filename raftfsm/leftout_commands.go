@@ -18,8 +18,7 @@ func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutCh
 	c := LeftOutChange{Text: text}
 	switch o.Code { // check has accepted the argument, so decoding can't fail
 	case EraseEvents:
-		e, _ := decodeErasure(o.Argument)
-		c.Args = eraseCommand(e, l.store.LastID())
+		c.Args = eraseCommand(o.requestedErasure(), l.store.LastID())
 	case PutToken:
 		c.Args = tokenCommand(o.Argument)
 	case RemoveToken:

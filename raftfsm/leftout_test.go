@@ -1,11 +1,14 @@
 package raftfsm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -23,4 +26,52 @@ func TestLeftOutTokensAndTrims(t *testing.T) {
 	require.Equal(t, "token revoke 000000ff", strings.Join(e.Changes[1].Args, " "))
 	require.EqualValues(t, 7, e.LastTrimmed)
 	require.False(t, e.Destroys)
+}
+
+// An erasure of expired events also names the dead letters whose events retention has removed. A restored or
+// related log may still have those events, and nobody has asked to erase them.
+func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing.T) {
+	t.Parallel()
+	removed := func(id uint64) store.ErasedEvent { return store.ErasedEvent{ID: id, Topic: store.RemovedTopic} }
+	for name, c := range map[string]struct {
+		plan          ErasurePlan
+		command, text string
+		position      uint64
+	}{
+		"only dead letters": {
+			plan:    ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), removed(2), removed(3)}},
+			command: "erase --expired", text: "erase the remains of expired events",
+		},
+		"a stored event too": {
+			plan:    ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), {ID: 2}, removed(3)}},
+			command: "erase 2 --expired", text: "erase the event at position 2, and the remains of expired events", position: 2,
+		},
+		"removed events that a person has named": {
+			plan:    ErasurePlan{Events: []store.ErasedEvent{removed(1), {ID: 2}}},
+			command: "erase 1-2", text: "erase the events at positions 1-2", position: 2,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, h := newReplica(t), new(history)
+			defer r.close()
+			orders := Batch{Session: SessionID{Node: nodeA, Run: 1}, Number: 1, OldestOpen: 1, Events: 3}
+			for i := range orders.Events {
+				order := oncelog.Event{Topic: "order", EventID: fmt.Sprint(i), Source: "shop", Payload: []byte("{}")}
+				orders.Records = store.AppendRecord(orders.Records, &order)
+			}
+			r.apply(h.members(nodeA), h.publish(orders))
+			erasure := h.command(EncodeOperations(operationsOf(nodeA, 1, 2, 1, NewErasure(c.plan))))
+
+			restored := r.fsm.LeftOut().Next(erasure)
+			assert.Equal(t, c.command, strings.Join(restored.Changes[0].Args, " "), "the command after a restore")
+			assert.Equal(t, c.text, restored.Changes[0].Text, "the text after a restore")
+			assert.Equal(t, c.position, restored.LastErased, "what a restore warns of")
+			assert.Equal(t, []string{c.text}, r.fsm.ManualChangesIn(erasure), "the text for another log's backups")
+
+			require.NoError(t, r.apply(erasure).Err)
+			lost := r.fsm.ManualChanges()[0]
+			assert.Equal(t, c.text, lost.Text, "the text after a fence")
+			assert.Equal(t, c.position, lost.Position, "the position after a fence")
+		})
+	}
 }

@@ -40,8 +40,7 @@ type ManualChange struct {
 func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 	switch o.Code { // check has accepted the argument, so decoding can't fail
 	case EraseEvents:
-		e, _ := decodeErasure(o.Argument)
-		return describeErasure(e)
+		return describeErasure(o.requestedErasure())
 	case PutToken:
 		var token struct {
 			Name string `json:"name"`

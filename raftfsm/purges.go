@@ -98,6 +98,5 @@ func (m *machine) mayCarry(o Operation) bool {
 		return m.quotesErased(o)
 	}
 	plan, _ := decodeErasure(o.Argument) // check has accepted it
-	isRemoved := func(e store.ErasedEvent) bool { return e.Topic == store.RemovedTopic }
 	return plan.Expired || len(plan.Events) == 0 || slices.ContainsFunc(plan.Events, isRemoved)
 }

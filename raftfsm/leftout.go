@@ -52,6 +52,9 @@ func (l *LeftOut) Next(entry *raft.Log) (e LeftOutEntry) {
 		return e
 	}
 	for _, b := range c.Batches {
+		if isKinds(&b) { // its operations only look like trims
+			continue
+		}
 		if len(b.Records) > 0 && b.Holds == nil {
 			e.Publishes = true
 			store.AddTopics(l.newTopics, b.Records)

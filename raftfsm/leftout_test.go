@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -74,4 +75,11 @@ func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing
 			assert.Equal(t, c.position, lost.Position, "the position after a fence")
 		})
 	}
+}
+
+// The record of the members' kinds has the form of trims, with a node's id in the place of the positions.
+func TestTheRecordOfKindsRemovesNoEvents(t *testing.T) {
+	t.Parallel()
+	record := new(history).command(EncodeKinds(Kinds{uuid.MustParse("6ba7b810-9dad-11d1-80b4-00c04fd430c8"): LatestKind}))
+	require.Zero(t, new(LeftOut).Next(record))
 }

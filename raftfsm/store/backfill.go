@@ -41,8 +41,8 @@ const runCost = 4 << 10
 
 // backfill applies a step. It does nothing unless the step continues where the meter has got to, so a
 // step that two leaders have proposed counts once.
-func (t *txn) backfill(step Backfill) error {
-	m := t.meters.find(step.Meter)
+func (t *meterTxn) backfill(step Backfill) error {
+	m := t.find(step.Meter)
 	// The meter may have been removed since the step was planned. The events before a new meter may not be in
 	// the database yet; all nodes agree on isNew, because the entry that creates a meter ends its
 	// transaction. And a cursor that moved back, or beyond Earlier, would count events twice.
@@ -56,7 +56,7 @@ func (t *txn) backfill(step Backfill) error {
 		return nil
 	}
 	m.Cursor = step.Through
-	err := t.store.reads.VisitBlocks(t.gen.blocks, step.After+1, step.Through, func(b layout.Block) (enough bool) {
+	err := t.reads.VisitBlocks(t.blocks, step.After+1, step.Through, func(b layout.Block) (enough bool) {
 		for i, r := range b.Events() {
 			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
 			if id := b.First + uint64(i); id > step.After && id <= step.Through {
@@ -73,7 +73,7 @@ func (t *txn) backfill(step Backfill) error {
 
 // countEarlier counts a stored event, unless it's gone at this point of the log. Each node deletes and
 // overwrites records at its own pace, so the state decides that, and not whether the record is there.
-func (t *txn) countEarlier(m *liveMeter, id uint64, r layout.Record) {
+func (t *meterTxn) countEarlier(m *liveMeter, id uint64, r layout.Record) {
 	if !m.Topics.Match(string(r.Topic())) || id <= t.topics.current(t.topics.find(r.Topic())).Removed.Last {
 		return
 	}
@@ -82,8 +82,8 @@ func (t *txn) countEarlier(m *liveMeter, id uint64, r layout.Record) {
 		m.Erased++
 		return
 	}
-	r.View(id, &t.meters.event)
-	t.read(m, &t.meters.event)
+	r.View(id, &t.event)
+	t.read(m, &t.event)
 	// An old event wasn't late. Its row would only have expired by now.
 	if m.takes && !m.isLate() {
 		t.count(m, id)

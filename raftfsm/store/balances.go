@@ -10,13 +10,13 @@ import (
 // balance depends on the order of its events, so its row is loaded before each change.
 
 // balance returns the balance of the current event's row, with the allowances that are valid for the event.
-func (t *txn) balance(row *openRow) (_ *openBalance, timestamp time.Time) {
-	timestamp = time.Unix(0, t.meters.event.Timestamp)
+func (t *meterTxn) balance(row *openRow) (_ *openBalance, timestamp time.Time) {
+	timestamp = time.Unix(0, t.event.Timestamp)
 	if err := t.loadRow(row); err != nil {
 		t.err = err
 		return row.balance, timestamp
 	}
-	if err := t.meters.archive.fetchValid(row.balance, row.key, timestamp); err != nil {
+	if err := t.archive.fetchValid(row.balance, row.key, timestamp); err != nil {
 		t.err = err
 	}
 	return row.balance, timestamp
@@ -41,8 +41,8 @@ func (m *liveMeter) advance(id uint64, processedAt time.Time) {
 }
 
 // book applies the current event to a balance, if it's usage or a grant.
-func (t *txn) book(m *liveMeter, id uint64, processedAt time.Time) {
-	topic := t.meters.event.Topic
+func (t *meterTxn) book(m *liveMeter, id uint64, processedAt time.Time) {
+	topic := t.event.Topic
 	if m.Statements && (m.takes || m.hasTopic(topic)) {
 		m.advance(id, processedAt)
 	}
@@ -64,18 +64,18 @@ func (t *txn) book(m *liveMeter, id uint64, processedAt time.Time) {
 }
 
 // charge applies the current event, which is usage or a refund, to its account.
-func (t *txn) charge(m *liveMeter, id uint64, processedAt time.Time) error {
-	b, timestamp := m.row.balance, time.Unix(0, t.meters.event.Timestamp)
+func (t *meterTxn) charge(m *liveMeter, id uint64, processedAt time.Time) error {
+	b, timestamp := m.row.balance, time.Unix(0, t.event.Timestamp)
 	if err := t.loadRow(m.row); err != nil {
 		return err
 	}
-	if err := t.meters.archive.fetchForCharge(b, m.row.key, timestamp); err != nil {
+	if err := t.archive.fetchForCharge(b, m.row.key, timestamp); err != nil {
 		return err
 	}
 	b.closed = b.Enter(m.Progress.Month, m.Location, b.closed)
 	b.Charge(id, m.reading.Amount, timestamp)
 	for b.Payments > meter.MaxPayments {
-		if err := t.meters.archive.fetchSpans(b, m.row.key, time.Time{}, 1, anyPeriod); err != nil {
+		if err := t.archive.fetchSpans(b, m.row.key, time.Time{}, 1, anyPeriod); err != nil {
 			return err
 		}
 		b.DropOldestSpan()
@@ -85,20 +85,20 @@ func (t *txn) charge(m *liveMeter, id uint64, processedAt time.Time) error {
 }
 
 // grant adds the current event, which has the topic of grants, to its balance.
-func (t *txn) grant(m *liveMeter, id uint64, processedAt time.Time) error {
-	g, fault := m.ReadGrant(m.grantGauge, &t.meters.event, &m.reading)
+func (t *meterTxn) grant(m *liveMeter, id uint64, processedAt time.Time) error {
+	g, fault := m.ReadGrant(m.grantGauge, &t.event, &m.reading)
 	if fault != nil {
 		t.skipGrant(m, id, fault)
 		m.reading.Group = nil // as in findRow
 		return nil
 	}
 	// measure only opens rows for usage. A grant's group isn't known until ReadGrant has read it.
-	row := t.meters.rows.open(m.Meter, &m.reading)
+	row := t.rows.open(m.Meter, &m.reading)
 	if err := t.loadRow(row); err != nil {
 		return err
 	}
 	b := row.balance
-	if err := t.meters.archive.fetchForGrant(b, row.key, &g); err != nil {
+	if err := t.archive.fetchForGrant(b, row.key, &g); err != nil {
 		return err
 	}
 	if m.Statements {
@@ -114,14 +114,14 @@ func (t *txn) grant(m *liveMeter, id uint64, processedAt time.Time) error {
 		t.skipGrant(m, id, fault)
 		return nil
 	}
-	b.Archive(time.Unix(0, t.meters.event.Timestamp), processedAt)
+	b.Archive(time.Unix(0, t.event.Timestamp), processedAt)
 	row.changed = true
 	return nil
 }
 
 // skipGrant reports a grant that can't be counted. The receiving node rejects such a grant, except in a race or from
 // a webhook. The meter only keeps the first position, and each of these may be a payment that someone must look up.
-func (t *txn) skipGrant(m *liveMeter, id uint64, fault error) {
+func (t *meterTxn) skipGrant(m *liveMeter, id uint64, fault error) {
 	m.SkipGrant(id)
-	t.store.log.Warn("a stored grant wasn't added to its balance", "meter", m.Name, "position", id, "reason", fault)
+	t.log.Warn("a stored grant wasn't added to its balance", "meter", m.Name, "position", id, "reason", fault)
 }

@@ -11,7 +11,7 @@ import (
 // does. While it's being built, it only reads blocks. The step that reaches the end of the log makes it live.
 
 // startBalance sets the counts of a new balance with statements.
-func (t *txn) startBalance(m *liveMeter) {
+func (t *meterTxn) startBalance(m *liveMeter) {
 	if m.After != nil {
 		m.Cursor = min(*m.After, m.Earlier)
 	}
@@ -20,7 +20,7 @@ func (t *txn) startBalance(m *liveMeter) {
 }
 
 // updatePhase ends the building of a balance if it has read all events, or never can.
-func (t *txn) updatePhase(m *liveMeter) {
+func (t *meterTxn) updatePhase(m *liveMeter) {
 	m.Earlier = t.applied.Unique
 	if m.Cursor == m.Earlier {
 		m.Progress.Phase = meter.Live
@@ -36,7 +36,7 @@ func (t *txn) updatePhase(m *liveMeter) {
 }
 
 // build counts the events after a balance's cursor, up to a position or the end of the log.
-func (t *txn) build(m *liveMeter, through uint64) error {
+func (t *meterTxn) build(m *liveMeter, through uint64) error {
 	t.updatePhase(m)
 	if m.Progress.Phase != meter.Building {
 		return nil
@@ -52,7 +52,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 		return false
 	}
 	// Nodes divide the log into transactions differently, so the newest blocks may be in either place.
-	if err := t.store.reads.VisitBlocks(t.gen.blocks, after+1, min(m.Cursor, t.store.applied.Unique), count); err != nil {
+	if err := t.reads.VisitBlocks(t.blocks, after+1, min(m.Cursor, t.committed), count); err != nil {
 		return err
 	}
 	if err := t.visitOwnBlocks(count); err != nil {
@@ -63,7 +63,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 }
 
 // visitOwnBlocks is [read.Log.VisitBlocks] for the blocks that the transaction has yet to commit.
-func (t *txn) visitOwnBlocks(visit func(layout.Block) (enough bool)) error {
+func (t *meterTxn) visitOwnBlocks(visit func(layout.Block) (enough bool)) error {
 	writes := t.batch.Reader()
 	for {
 		_, key, value, ok, err := writes.Next()
@@ -87,8 +87,8 @@ func (t *txn) visitOwnBlocks(visit func(layout.Block) (enough bool)) error {
 	}
 }
 
-// countStored does for one balance what [txn.admit] did for the live ones when the event was stored.
-func (t *txn) countStored(m *liveMeter, id uint64, r layout.Record, processedAt time.Time) {
+// countStored does for one balance what [meterTxn.admit] did for the live ones when the event was stored.
+func (t *meterTxn) countStored(m *liveMeter, id uint64, r layout.Record, processedAt time.Time) {
 	if !m.hasTopic(r.Topic()) {
 		return
 	}
@@ -97,8 +97,8 @@ func (t *txn) countStored(m *liveMeter, id uint64, r layout.Record, processedAt 
 		m.advance(id, processedAt)
 		return
 	}
-	r.View(0, &t.meters.event)
-	t.read(m, &t.meters.event)
+	r.View(0, &t.event)
+	t.read(m, &t.event)
 	t.count(m, id)
 	t.book(m, id, processedAt)
 }

@@ -95,7 +95,7 @@ func (g *generation) greatestTimestamp(
 	if err != nil {
 		return 0, err
 	}
-	removed, err := g.timesRemovedFrom(id, &latest)
+	removed, err := readRemovedTimes(g.db, g.blocks, id, &latest)
 	// An earlier version has recorded nothing. That must not make the keys permanent, see [era.Adopt].
 	if removed.Greatest == layout.Always.Greatest {
 		return greatest, err

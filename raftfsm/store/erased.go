@@ -106,7 +106,7 @@ func (t *txn) erase(e *PurgeRequest) error {
 		return err
 	}
 	request := *e
-	request.Rows = t.rowsToPurge(e.Rows)
+	request.Rows = t.meters.rowsToPurge(e.Rows)
 	return queuePurge(t.batch, &request)
 }
 

@@ -28,14 +28,14 @@ type Figures struct {
 }
 
 // encodeFigures returns [Outcome.Totals] for the current event.
-func (t *txn) encodeFigures(limits []meter.Limit) string {
+func (t *meterTxn) encodeFigures(limits []meter.Limit) string {
 	var buffer [128]byte
 	text := buffer[:0]
 	for i, limit := range limits {
 		if i > 0 {
 			text = append(text, ',')
 		}
-		m := t.meters.find(limit.Meter)
+		m := t.find(limit.Meter)
 		// A meter has no row for an event that it doesn't count. The comma stays, because the parts are
 		// matched with the limits by their position.
 		if m == nil || m.row == nil {

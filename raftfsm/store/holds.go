@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"sync"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
@@ -105,13 +106,10 @@ func (s *Store) readHolds(read func(*meter.Ledger)) error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	s.meteringMu.Lock()
-	defer s.meteringMu.Unlock()
-	if err := s.loadMetering(gen); err != nil {
-		return err
-	}
-	read(&s.metering.holds)
-	return nil
+	return s.metering.use(gen.db, &s.summary, func() error {
+		read(&s.metering.holds)
+		return nil
+	})
 }
 
 // EarliestHolds returns a function that finds the earliest timestamp of a topic's open holds, see
@@ -134,29 +132,29 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 	outcomes, batchLimits := make([]Outcome, len(events)), step.Limits
 	for i, e := range events {
 		v := &t.slots[e.slot]
-		limits := t.nextLimits(&batchLimits)
+		limits := t.meters.nextLimits(&batchLimits)
 		switch holder, ttl := step.Holds.At(i); {
 		case v.ID != 0: // a key that has an outcome can't have a hold
 			outcomes[i] = t.repeat(v.Value, e.record, limits)
 		case ttl == 0: // that is how a batch encodes a release
-			t.meters.holds.Release(t.holdKey(e), holder)
+			t.meters.holds.Release(t.meters.holdKey(e), holder)
 		// A renewal passes, because its work is already in progress.
-		case t.erasOf(e.topic).IsTooOld(e.record.Timestamp()) && t.meters.holds.Deadline(t.holdKey(e)) == 0:
+		case t.erasOf(e.topic).IsTooOld(e.record.Timestamp()) && t.meters.holds.Deadline(t.meters.holdKey(e)) == 0:
 			outcomes[i] = tooOld
 		default:
-			outcomes[i] = t.place(e, limits, holder, step.Tick, uint64(ttl))
-			outcomes[i].Totals = t.encodeFigures(limits)
+			outcomes[i] = t.meters.place(e, limits, holder, step.Tick, uint64(ttl))
+			outcomes[i].Totals = t.meters.encodeFigures(limits)
 		}
 	}
 	return outcomes
 }
 
 // place asks the ledger for a hold on an event whose key is new.
-func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, now, ttl uint64) (o Outcome) {
+func (t *meterTxn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, now, ttl uint64) (o Outcome) {
 	t.measure(e.record)
 	request := meter.Request{Holder: holder, Deadline: now + ttl, Timestamp: e.record.Timestamp()}
 	for _, limit := range limits {
-		m := t.meters.find(limit.Meter)
+		m := t.find(limit.Meter)
 		// The node that received the hold has checked this, but the meter may be gone or changed since.
 		// A negative hold would make room for other events, although it may never be settled.
 		if !m.measures() || (eval.Amount{}).Exceeds(m.reading.Amount) {
@@ -164,8 +162,8 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		}
 		request.Wants = append(request.Wants, t.want(m, limit.Most))
 	}
-	ledger, key := &t.meters.holds, t.holdKey(e)
-	exists := func(number uint32) bool { return t.meters.find(number) != nil }
+	ledger, key := &t.holds, t.holdKey(e)
+	exists := func(number uint32) bool { return t.find(number) != nil }
 	o.Refusal.Reason, o.Refusal.Meter = ledger.Place(key, &request, exists)
 	if o.Refusal.Reason == meter.OtherHolder {
 		// The hold may be due, but still wait for its turn to expire. Like its TTL, the rest fits 32 bits.
@@ -173,13 +171,13 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		o.ID = uint64(o.HeldMillis)
 	}
 	if o.Refusal.Reason == meter.NoRoom {
-		t.store.countRefusedHold(o.Refusal.Meter)
+		t.refusedHolds.add(o.Refusal.Meter)
 	}
 	return o
 }
 
 // want returns what the current hold asks of a meter that measures it.
-func (t *txn) want(m *liveMeter, most eval.Amount) meter.Want {
+func (t *meterTxn) want(m *liveMeter, most eval.Amount) meter.Want {
 	if m.isLate() {
 		row := meter.AppendKey(nil, m.Number, m.reading.Group, m.reading.Window)
 		return meter.Want{Share: meter.Share{Row: string(row), Amount: m.reading.Amount}, HasExpired: true}
@@ -188,8 +186,8 @@ func (t *txn) want(m *liveMeter, most eval.Amount) meter.Want {
 }
 
 // settle ends the hold of a new event, and reports whether there was one.
-func (t *txn) settle(e stagedEvent) bool {
-	ledger := &t.meters.holds
+func (t *meterTxn) settle(e stagedEvent) bool {
+	ledger := &t.holds
 	if ledger.Open() == 0 {
 		return false
 	}
@@ -200,31 +198,40 @@ func (t *txn) settle(e stagedEvent) bool {
 
 // RefusedHolds returns how many holds didn't fit into a meter since the store was opened. It isn't part of
 // the state, because nodes of earlier versions wouldn't count it.
-func (s *Store) RefusedHolds(number uint32) uint64 {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	return s.refusedHolds[number]
+func (s *Store) RefusedHolds(number uint32) uint64 { return s.metering.refusedHolds.of(number) }
+
+// refusedHolds has [Store.RefusedHolds] by the number of the meter.
+type refusedHolds struct {
+	// mu guards counts. Unlike with metering.mu, a reader doesn't wait for a whole Write.
+	mu     sync.Mutex
+	counts map[uint32]uint64
 }
 
-func (s *Store) countRefusedHold(number uint32) {
-	s.stateMu.Lock()
-	defer s.stateMu.Unlock()
-	if s.refusedHolds == nil {
-		s.refusedHolds = make(map[uint32]uint64)
+func (r *refusedHolds) of(number uint32) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.counts[number]
+}
+
+func (r *refusedHolds) add(number uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.counts == nil {
+		r.counts = make(map[uint32]uint64)
 	}
-	s.refusedHolds[number]++
+	r.counts[number]++
 }
 
 // holdKey returns the key of an event's hold. Every new event needs it while a hold is open, so it reuses
 // the hash in the dedup key, and caches those of the topics.
-func (t *txn) holdKey(e stagedEvent) meter.HoldKey {
-	topic, cached := t.meters.topicHashes[e.topic]
+func (t *meterTxn) holdKey(e stagedEvent) meter.HoldKey {
+	topic, cached := t.topicHashes[e.topic]
 	if !cached {
 		hash := sha256.Sum256(e.record.Topic())
 		topic = [8]byte(hash[:])
 		// All topics that don't exist yet share noTopic, so caching one's hash would give it to the others.
 		if e.topic != noTopic {
-			t.meters.topicHashes[e.topic] = topic
+			t.topicHashes[e.topic] = topic
 		}
 	}
 	return newHoldKey(topic, t.slots[e.slot].Key)

@@ -123,7 +123,7 @@ func TestVerifyFindsDamagedHolds(t *testing.T) {
 				require.NoError(t, err)
 				_, err = verifyDatabase(s.gen.db, false)
 				require.ErrorIs(t, err, errHolds)
-				s.metering = metering{} // as after a start
+				s.metering.unload() // as after a start
 				require.ErrorIs(t, s.Write(RaftPosition{Index: 99, Term: 1}, nil, noMeta), oncelog.ErrCorrupt)
 			})
 		}
@@ -164,7 +164,7 @@ func TestOnlyTheFirstEventOfAnOpenHoldSettlesIt(t *testing.T) {
 		settles, err := s.Settles(events)
 		require.NoError(t, err)
 		require.Equal(t, []bool{true, true, false, false, false, false, false}, settles)
-		s.metering = metering{} // as after a start
+		s.metering.unload() // as after a start
 	}
 }
 

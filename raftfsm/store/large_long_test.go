@@ -36,7 +36,7 @@ func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
 			play(t, s, changing(MeterChange{Retention: &RetentionChange{Meter: 1, Kind: RemoveRows, Rows: rows}}))
 			synctest.Wait()
 			if minute%3 == 0 { // A row that the refilled filter lacks would now start over, and spoil the meter's hash.
-				s.rowCache.Clear()
+				s.metering.rowCache.Clear()
 				play(t, s, callsIn("b", minute, 10))
 			}
 		}
@@ -44,7 +44,7 @@ func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
 		rows, _, err := s.CountRows(t.Context(), 1, 1e9)
 		require.NoError(t, err)
 		require.EqualValues(t, 2*customers, rows)
-		require.Equal(t, 2*customers, s.rowCache.Len())
+		require.Equal(t, 2*customers, s.metering.rowCache.Len())
 
 		require.True(t, s.gen.rows.complete.Load())
 		passed := 0

@@ -17,11 +17,11 @@ import (
 // only a start and a snapshot read the holds' keys.
 
 // writeHolds adds the ledger's changes to the Pebble batch, and to the applied state.
-func (t *txn) writeHolds() error {
+func (t *meterTxn) writeHolds() error {
 	if !t.applied.holds.used {
 		return nil
 	}
-	ledger := &t.meters.holds
+	ledger := &t.holds
 	if err := makeRoom(t.batch, ledger.ChangedHolds()); err != nil {
 		return err
 	}
@@ -93,14 +93,14 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 
 // forgetHeld drops what is held in some rows. The ledger has to look through all holds for that, and a
 // request can name thousands of ranges. Most have nothing held, which the sorted keys show much sooner.
-func (t *txn) forgetHeld(rows meter.Prefix) error {
-	ledger := &t.meters.holds
+func (t *meterTxn) forgetHeld(rows meter.Prefix) error {
+	ledger := &t.holds
 	if ledger.Open() == 0 {
 		return nil
 	}
 	keys := prefixRange(kindHeld, rows)
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
-	isHeld, err := iterate(t.gen.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
+	isHeld, err := iterate(t.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
 	prefix := string(rows)
 	for c := range ledger.ChangedRows() { // the database lacks this transaction's holds
 		if isHeld || strings.HasPrefix(c.Row, prefix) {

@@ -38,7 +38,7 @@ func BenchmarkFullLedger(b *testing.B) {
 			write(step)
 		}
 		require.Equal(b, uint64(meter.MaxHolds), s.Holds().Open())
-		s.metering = metering{} // as after a start
+		s.metering.unload() // as after a start
 		b.ReportMetric(write(), "s-load")
 		b.ReportMetric(write(changing(MeterChange{Forget: meter.PrefixOf(1).With("0-0")})), "s-forget")
 		b.ReportMetric(write(changing(MeterChange{Remove: 1})), "s-remove")

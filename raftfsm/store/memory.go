@@ -39,7 +39,7 @@ type memoryGauges struct {
 	keyWaits                  waits
 }
 
-// waits notices if writes wait for half of a minute. Store.meteringMu guards the fields that aren't atomic.
+// waits notices if writes wait for half of a minute. metering.mu guards the fields that aren't atomic.
 type waits struct {
 	// minute is the minute of the last wait, counted from 1970, and inMinute is the sum of its waits.
 	minute   int64
@@ -65,7 +65,7 @@ func (w *waits) add(wait time.Duration) {
 	}
 }
 
-// shortage notices if many lookups read a table only because some memory is full. Store.meteringMu guards the
+// shortage notices if many lookups read a table only because some memory is full. metering.mu guards the
 // counters.
 type shortage struct {
 	lookups, reads int

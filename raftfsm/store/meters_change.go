@@ -26,9 +26,9 @@ type Revising struct {
 }
 
 // reviseMeter applies a change to the events after the current position.
-func (t *txn) reviseMeter(r *Revising) error {
+func (t *meterTxn) reviseMeter(r *Revising) error {
 	t.applied.raiseTo(version.Changes)
-	live := t.meters.find(r.Meter)
+	live := t.find(r.Meter)
 	changed, err := live.Changed(r.Change, t.applied.Unique)
 	if err != nil {
 		return fmt.Errorf("changing the meter %s: %s", live.Name, err.Error()) // it's not a user's mistake
@@ -38,7 +38,7 @@ func (t *txn) reviseMeter(r *Revising) error {
 	}
 	live.Meter = changed
 	live.gauge = changed.Plan.NewGauge()
-	t.meters.updatePanel()
+	t.updatePanel()
 	if changed.EncodedChanges == nil {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (t *txn) reviseMeter(r *Revising) error {
 	return t.batch.Set(key, changed.EncodedChanges, nil)
 }
 
-func (t *txn) deleteChanges(m *meter.Meter) error {
+func (t *meterTxn) deleteChanges(m *meter.Meter) error {
 	if m.EncodedChanges == nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func isComplete(r *eval.Reading) bool {
 }
 
 // noteSkipped notes what the current event lacks. It's new, and the meter takes it.
-func (t *txn) noteSkipped(m *liveMeter, id uint64, processedAt int64) {
+func (t *meterTxn) noteSkipped(m *liveMeter, id uint64, processedAt int64) {
 	note := func(reason oncelog.SkipReason) {
 		t.skipped = slices.DeleteFunc(t.skipped, func(e skippedEvent) bool { return e.meter == m && e.reason == reason })
 		t.skipped = append(t.skipped, skippedEvent{m, reason, id, processedAt})
@@ -45,9 +45,9 @@ func (t *txn) noteSkipped(m *liveMeter, id uint64, processedAt int64) {
 }
 
 // reportSkipped reports the notes of a committed transaction, in log order.
-func (t *txn) reportSkipped() {
+func (t *meterTxn) reportSkipped(report func(meter uint32, s oncelog.SkippedUsage)) {
 	for _, e := range t.skipped {
-		t.store.opts.OnSkipped(e.meter.Number, oncelog.SkippedUsage{
+		report(e.meter.Number, oncelog.SkippedUsage{
 			Meter: e.meter.Name, Reason: e.reason, Position: e.id, At: time.Unix(0, e.processedAt).UTC(),
 		})
 	}

@@ -23,7 +23,7 @@ const unseenTimesLen = 2 * 8
 func needsUnseenTimes(m *meter.State) bool { return m.IsReady() && m.Unseen > 0 && !m.Created.IsZero() }
 
 // noteUnseenTimes saves the span after the last step of a backfill.
-func (t *txn) noteUnseenTimes(m *meter.State) error {
+func (t *meterTxn) noteUnseenTimes(m *meter.State) error {
 	if !needsUnseenTimes(m) {
 		return nil
 	}

@@ -11,12 +11,10 @@ import (
 // A batch's notices follow its events, in the same Pebble batch, so no crash can separate them. They are outside its range
 // of ids, because a retry of the batch is told that it has stored those.
 
-// notices is the part of a transaction that concerns notices.
+// notices is the part of a [meterTxn] that concerns notices.
 type notices struct {
 	// queued has the notices of the current batch, which have no slots yet.
 	queued []stagedEvent
-	// slots has the index of each slot that was added for a notice.
-	slots map[dedup.Key]uint32
 	// stamp is the [Step.Stamp] of the current batch.
 	stamp int64
 	// figures, payload and record are buffers.
@@ -25,7 +23,7 @@ type notices struct {
 }
 
 // queueNotice adds the notice for a crossing to those of the current batch.
-func (t *txn) queueNotice(reader *notice.Reader, c *notice.Crossing) {
+func (t *meterTxn) queueNotice(reader *notice.Reader, c *notice.Crossing) {
 	n := &t.notices
 	e := reader.Notice(c, n.payload[:0])
 	n.payload = e.Payload
@@ -37,11 +35,11 @@ func (t *txn) queueNotice(reader *notice.Reader, c *notice.Crossing) {
 // storeNotices stores the queued notices. Unlike a publisher's event, a notice is never too old for its topic's keys,
 // because its cause was new. Meters count it, but it causes no further notice.
 func (t *txn) storeNotices(processedAt int64) error {
-	queued := t.notices.queued
+	queued := t.meters.notices.queued
 	if len(queued) == 0 {
 		return nil
 	}
-	t.notices.queued = nil
+	t.meters.notices.queued = nil
 	if err := t.lookUpNotices(queued); err != nil {
 		return err
 	}
@@ -53,10 +51,10 @@ func (t *txn) storeNotices(processedAt int64) error {
 		}
 		t.applied.add(Counters{Received: 1, Unique: 1})
 		id := t.applied.Unique
-		t.settle(e) // a key that has an outcome can't have a hold
-		t.measure(e.record)
+		t.meters.settle(e) // a key that has an outcome can't have a hold
+		t.meters.measure(e.record)
 		for _, m := range t.meters.all {
-			t.enter(m, id, processedAt)
+			t.meters.enter(m, id, processedAt)
 		}
 		t.storeEvent(id, e, processedAt)
 		queued[i].record = nil // or a flood of notices would be in memory twice
@@ -87,14 +85,14 @@ func (t *txn) slotForNotice(k stagedKey, topic uint32) uint32 {
 	if i, isStaged := slices.BinarySearchFunc(t.keys, k, compareStaged); isStaged {
 		return t.events[t.keys[i].event].slot
 	}
-	if known, exists := t.notices.slots[k.Key]; exists {
+	if known, exists := t.noticeSlots[k.Key]; exists {
 		return known
 	}
-	if t.notices.slots == nil {
-		t.notices.slots = make(map[dedup.Key]uint32)
+	if t.noticeSlots == nil {
+		t.noticeSlots = make(map[dedup.Key]uint32)
 	}
 	added := uint32(len(t.slots))
-	t.notices.slots[k.Key] = added
+	t.noticeSlots[k.Key] = added
 	t.slots = append(t.slots, slot{Entry: dedup.Entry{Key: k.Key}, topicID: topic})
 	return added
 }

@@ -49,7 +49,8 @@ func TestWhichRetriesOfRefusedEventsRequireAPurge(t *testing.T) {
 				}
 				if steps = append(steps, step); len(steps) == size || i == len(test.before) {
 					require.NoError(t, s.Write(RaftPosition{Index: step.Index, Term: 1}, steps, noMeta))
-					steps, s.metering = nil, metering{}
+					steps = nil
+					s.metering.unload()
 				}
 			}
 			require.Equal(t, test.want, s.Retried() == s.Applied().Index, "%s, in transactions of %d", name, size)

@@ -43,15 +43,15 @@ func (r removedTimes) encode() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(r.Least)), uint64(r.Greatest))
 }
 
-// timesRemovedFrom returns a span with the timestamps of a topic's removed events, as of the last commit.
-func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, error) {
+// readRemovedTimes returns a span with the timestamps of a topic's removed events, as of the last commit.
+func readRemovedTimes(db pebble.Reader, blocks *view.DB, id uint32, t *layout.Topic) (layout.Span, error) {
 	if t.Removed.Last == 0 {
 		return layout.Never, nil
 	}
-	value, closer, err := g.db.Get(removedTimesKey(id))
+	value, closer, err := db.Get(removedTimesKey(id))
 	// An earlier version has removed the events without recording their times.
 	if errors.Is(err, pebble.ErrNotFound) {
-		return g.timesBefore(t.First), nil
+		return timesBefore(blocks, t.First), nil
 	}
 	if err != nil {
 		return layout.Always, view.ReadError(err)
@@ -65,27 +65,27 @@ func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, 
 		Greatest: layout.Instant(binary.BigEndian.Uint64(value[16:])),
 	}
 	if binary.BigEndian.Uint64(value) < t.Removed.Last { // an earlier version has removed more since
-		return known.Union(g.timesBefore(t.First)), nil
+		return known.Union(timesBefore(blocks, t.First)), nil
 	}
 	return known, nil
 }
 
 // timesBefore estimates the timestamps of the events up to a position, without reading them: an event
 // rarely happens after it was received. It returns [layout.Always] if it can't read the event at that position.
-func (g *generation) timesBefore(id uint64) layout.Span {
+func timesBefore(blocks *view.DB, id uint64) layout.Span {
 	times := layout.Always
 	if id > 0 {
-		_ = g.blocks.VisitBlock(id, func(b layout.Block) { times.Greatest = layout.InstantOf(time.Unix(0, b.ProcessedAt)) })
+		_ = blocks.VisitBlock(id, func(b layout.Block) { times.Greatest = layout.InstantOf(time.Unix(0, b.ProcessedAt)) })
 	}
 	return times
 }
 
 // timesRemovedFrom includes the transaction's own trims, which the database doesn't show yet.
-func (t *txn) timesRemovedFrom(id uint32, current *layout.Topic) (layout.Span, error) {
-	if times, known := t.removedTimes[id]; known {
+func (d *draft) timesRemovedFrom(id uint32, current *layout.Topic) (layout.Span, error) {
+	if times, known := d.removedTimes[id]; known {
 		return times, nil
 	}
-	return t.gen.timesRemovedFrom(id, current)
+	return readRemovedTimes(d.db, d.blocks, id, current)
 }
 
 // noteRemovedTimes records the timestamps of the events that a trim is about to remove from a topic.
@@ -118,7 +118,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *layout.Topic) error {
 	committed := t.store.applied.Unique
 	// An estimate stands in for the unread entries. It needs a block that is already in the database.
 	if !complete {
-		times = times.Union(t.gen.timesBefore(min(cut.Last, committed)))
+		times = times.Union(timesBefore(t.blocks, min(cut.Last, committed)))
 	}
 	// A node that catches up can store and remove an event in the same transaction.
 	for r, more := t.batch.Reader(), cut.Last > committed; more; {

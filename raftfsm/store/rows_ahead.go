@@ -55,13 +55,13 @@ func (m *liveMeter) needsRowsEarly() bool { return m.IsBalance() || m.Thresholds
 
 // takeMeasurements gives the meters their measurements of an event, and reports whether it was read ahead. It skips the
 // batch's earlier events, because some, such as most duplicates, are never measured.
-func (t *txn) takeMeasurements(r layout.Record) (isRead bool) {
-	a := &t.meters.ahead
+func (t *meterTxn) takeMeasurements(r layout.Record) (isRead bool) {
+	a := &t.ahead
 	for a.next < len(a.part) || t.readNextPart() {
 		n := a.next
 		a.next++
 		if isSameRecord := &a.part[n].record[0] == &r[0]; isSameRecord {
-			t.meters.turnTo(n)
+			t.turnTo(n)
 			return a.isRead[n]
 		}
 	}
@@ -76,31 +76,31 @@ func (m *metering) turnTo(event int) {
 }
 
 // readNextPart measures the next events, and loads the rows that deciding them needs. It returns false if none is left.
-func (t *txn) readNextPart() bool {
-	a := &t.meters.ahead
+func (t *meterTxn) readNextPart() bool {
+	a := &t.ahead
 	if len(a.rest) == 0 {
 		return false
 	}
 	a.part = a.rest[:min(aheadEvents, len(a.rest))]
 	a.rest = a.rest[len(a.part):]
 	a.next = 0
-	size := len(a.part) * len(t.meters.all)
+	size := len(a.part) * len(t.all)
 	a.measurements = slices.Grow(a.measurements[:0], size)[:size]
 
-	firstNew := len(t.meters.rows.all)
+	firstNew := len(t.rows.all)
 	for n, e := range a.part {
 		// Without limits, a duplicate needs no row.
 		a.isRead[n] = a.hasLimits || t.slots[e.slot].ID == 0
 		if a.isRead[n] {
-			t.meters.turnTo(n)
+			t.turnTo(n)
 			t.readForAll(e.record)
 		}
 	}
-	needed := t.meters.rows.sorted(firstNew)
+	needed := t.rows.sorted(firstNew)
 	if !a.hasLimits {
 		needed = slices.DeleteFunc(needed, func(row sortedRow) bool { return row.balance == nil && !row.isWatched })
 	}
-	for row := range prefetching(&t.store.rowCache, needed) {
+	for row := range prefetching(&t.rowCache, needed) {
 		if err := t.loadRow(row); err != nil {
 			t.err = err
 		}

@@ -55,8 +55,8 @@ type ExpiredRows []byte
 // ExpiredRowBytes returns the length of each key in a meter's [ExpiredRows].
 func ExpiredRowBytes(m *meter.Meter) int { return len(m.By)*meter.HashBytes + 8 }
 
-func (t *txn) changeRetention(c *RetentionChange) {
-	m := t.meters.find(c.Meter)
+func (t *meterTxn) changeRetention(c *RetentionChange) {
+	m := t.find(c.Meter)
 	if m == nil {
 		return
 	}
@@ -75,8 +75,8 @@ func (t *txn) changeRetention(c *RetentionChange) {
 }
 
 // markRemoved makes writeRows delete some rows. It skips rows that haven't expired, so no entry can lose a count.
-func (t *txn) markRemoved(m *liveMeter, keys ExpiredRows) {
-	rows, prefix, size := &t.meters.rows, rowRange(meter.PrefixOf(m.Number)).Start, ExpiredRowBytes(m.Meter)
+func (t *meterTxn) markRemoved(m *liveMeter, keys ExpiredRows) {
+	rows, prefix, size := &t.rows, rowRange(meter.PrefixOf(m.Number)).Start, ExpiredRowBytes(m.Meter)
 	for ; len(keys) >= size; keys = keys[size:] {
 		spare := nextUnused(&rows.all)
 		spare.key = append(append(spare.key[:0], prefix...), keys[:size]...)
@@ -88,10 +88,10 @@ func (t *txn) markRemoved(m *liveMeter, keys ExpiredRows) {
 }
 
 // deleteExpired adds a row's deletion to the Pebble batch, and to its meter's hash. What is held in the row stays.
-func (t *txn) deleteExpired(m *liveMeter, row *openRow) error {
-	t.store.rowCache.Drop(row.id)
+func (t *meterTxn) deleteExpired(m *liveMeter, row *openRow) error {
+	t.rowCache.Drop(row.id)
 	// Forgetting has already subtracted the hash of such a row.
-	if t.meters.rows.isDeleted(row.key) {
+	if t.rows.isDeleted(row.key) {
 		return nil
 	}
 	// The cache won't do, because it lacks the texts that the hash covers.
@@ -106,17 +106,17 @@ func (t *txn) deleteExpired(m *liveMeter, row *openRow) error {
 		return err
 	}
 	m.RowsHash -= hashEntry(row.key, value)
-	t.gen.rows.removed++
+	t.filter.removed++
 	return t.batch.DeleteSized(row.key, uint32(len(value)), nil)
 }
 
 // rowsToPurge returns the rows whose files a purge must rewrite after some rows were forgotten. Expired rows are still
 // in the files after their removal, and nobody knows their keys anymore.
-func (t *txn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
+func (t *meterTxn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
 	if forgotten == nil {
 		return nil
 	}
-	if m := t.meters.find(forgotten.Meter()); m != nil && m.Retention.HasHorizon {
+	if m := t.find(forgotten.Meter()); m != nil && m.Retention.HasHorizon {
 		return meter.PrefixOf(m.Number)
 	}
 	return forgotten

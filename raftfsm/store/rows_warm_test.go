@@ -47,7 +47,7 @@ func usageOf(id string, minute int64, customers []int) Step {
 // skipWarming ends the passes of a store that has just been opened or replaced.
 func skipWarming(t testing.TB, s *Store) {
 	t.Helper()
-	require.NoError(t, s.loadMetering(s.gen))
+	require.NoError(t, s.metering.load(s.gen.db, &s.summary))
 	for _, m := range s.metering.all {
 		m.warming.isDone = true
 	}
@@ -94,7 +94,7 @@ func TestNoResultDependsOnWarmingTheCache(t *testing.T) {
 			swap(first)
 			play(t, s, usageOf("few", 0, everyone[:minWarmRows/rowsPerLookup]))
 			if warms && cacheBytes == 0 {
-				require.Greater(t, s.rowCache.Len(), 3*minWarmRows-1, "each pass has begun")
+				require.Greater(t, s.metering.rowCache.Len(), 3*minWarmRows-1, "each pass has begun")
 				require.False(t, s.metering.all[0].warming.isDone)
 			}
 			change(t, s)
@@ -128,13 +128,13 @@ func TestOnlyLookupsPayForWarmingTheCache(t *testing.T) {
 
 	s = openStore(t, fs)
 	play(t, s, Step{})
-	require.Zero(t, s.rowCache.Len(), "a start reads no rows")
+	require.Zero(t, s.metering.rowCache.Len(), "a start reads no rows")
 	play(t, s, usageOf("a", 1, everyone[:few-1]))
-	require.Equal(t, few-1, s.rowCache.Len(), "too little is paid for a step")
+	require.Equal(t, few-1, s.metering.rowCache.Len(), "too little is paid for a step")
 	play(t, s, usageOf("late", 0, everyone[:1]))
-	require.InDelta(t, customers/2, s.rowCache.Len(), few+1, "one step has read both windows of half of the customers")
+	require.InDelta(t, customers/2, s.metering.rowCache.Len(), few+1, "one step has read both windows of half of the customers")
 	play(t, s, usageOf("b", 1, everyone[few:customers/2]))
-	require.Equal(t, customers+1, s.rowCache.Len(), "the late event hasn't diverted the pass")
+	require.Equal(t, customers+1, s.metering.rowCache.Len(), "the late event hasn't diverted the pass")
 	require.True(t, s.metering.all[0].warming.isDone)
 }
 

@@ -166,7 +166,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	s.gen, s.summary = next, sum
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
 	s.keys.Clear()
-	s.metering = metering{}
+	s.metering.unload()
 	s.reads.DropRecords()
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.NoteSnapshot()

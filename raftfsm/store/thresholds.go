@@ -26,9 +26,9 @@ func (s *Step) noticeTopics() (topics []string) {
 }
 
 // setThresholds gives an existing meter the thresholds of the state machine's copy.
-func (t *txn) setThresholds(m *meter.Meter) error {
+func (t *meterTxn) setThresholds(m *meter.Meter) error {
 	t.applied.raiseTo(version.ForThresholds(m))
-	live := t.meters.find(m.Number)
+	live := t.find(m.Number)
 	if err := t.deleteThresholds(live.Meter); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (t *txn) setThresholds(m *meter.Meter) error {
 	return t.batch.Set(key, m.EncodedThresholds, nil)
 }
 
-func (t *txn) deleteThresholds(m *meter.Meter) error {
+func (t *meterTxn) deleteThresholds(m *meter.Meter) error {
 	if m.Thresholds == nil {
 		return nil
 	}
@@ -68,7 +68,7 @@ func readThresholds(it *pebble.Iterator, m *meter.Meter) (*meter.Meter, error) {
 }
 
 // enterAndWatch is enter for a meter with thresholds. If the event crosses any, it queues a notice.
-func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt int64) {
+func (t *meterTxn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt int64) {
 	row := t.watchedRow(m)
 	if row == nil {
 		t.enter(m, id, processedAt)
@@ -95,7 +95,7 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 	}
 	now := time.Unix(0, processedAt)
 	key := t.holdKey(e)
-	c := notice.Crossing{Event: &t.meters.event, Reached: reached, Figures: after, Cause: id, Key: key[:], ProcessedAt: now}
+	c := notice.Crossing{Event: &t.event, Reached: reached, Figures: after, Cause: id, Key: key[:], ProcessedAt: now}
 	if m.Window != "" {
 		c.Window = m.Plan.WindowStart(m.reading.Window)
 	}
@@ -103,23 +103,23 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 }
 
 // enterTotal enters the current event into a plain meter. It returns what the event has crossed, and the row's new figures.
-func (t *txn) enterTotal(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+func (t *meterTxn) enterTotal(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
 	// Both have this event's quota, so changing a quota crosses nothing.
-	before := notice.Figures{Used: row.Total, Of: m.noticeReader.Quota(&t.meters.event)}
+	before := notice.Figures{Used: row.Total, Of: m.noticeReader.Quota(&t.event)}
 	t.enter(m, id, processedAt)
 	after := notice.Figures{Used: row.Total, Of: before.Of}
 	return m.Thresholds.Crossed(&before, &after), after
 }
 
 // enterBalance is enterTotal for a balance. It also reports what was crossed since the group's previous event.
-func (t *txn) enterBalance(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+func (t *meterTxn) enterBalance(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
 	b, skipped := row.balance, m.SkippedGrants
 	clocks := notice.Clocks{
-		Timestamp: time.Unix(0, t.meters.event.Timestamp), Stamp: time.Unix(0, t.notices.stamp), ProcessedAt: time.Unix(0, processedAt),
+		Timestamp: time.Unix(0, t.event.Timestamp), Stamp: time.Unix(0, t.notices.stamp), ProcessedAt: time.Unix(0, processedAt),
 	}
 	last, now := clocks.Interval(b.Judged, m.Thresholds.Since)
 	for _, at := range [...]time.Time{last, now} { // either can be the earlier one
-		if err := t.meters.archive.fetchUnexpired(b, row.key, at); err != nil {
+		if err := t.archive.fetchUnexpired(b, row.key, at); err != nil {
 			t.err = err
 		}
 	}
@@ -143,26 +143,26 @@ func (t *txn) enterBalance(m *liveMeter, row *openRow, id uint64, processedAt in
 }
 
 // enterBalanceByOldRules is enterBalance for thresholds with the rules of version 0.9.0.
-func (t *txn) enterBalanceByOldRules(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+func (t *meterTxn) enterBalanceByOldRules(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
 	now := time.Unix(0, processedAt)
-	before := row.balance.FiguresBefore(time.Unix(0, t.meters.event.Timestamp), now)
+	before := row.balance.FiguresBefore(time.Unix(0, t.event.Timestamp), now)
 	t.enter(m, id, processedAt)
 	after := row.balance.FiguresAt(now)
 	return m.Thresholds.Crossed(&before, &after), after
 }
 
 // watchedRow returns the row where the current event could cross a meter's thresholds, or nil.
-func (t *txn) watchedRow(m *liveMeter) *openRow {
+func (t *meterTxn) watchedRow(m *liveMeter) *openRow {
 	// A meter that is still counting lacks earlier events.
 	if !m.IsReady() {
 		return nil
 	}
-	if m.Grants != string(t.meters.event.Topic) {
+	if m.Grants != string(t.event.Topic) {
 		return m.row
 	}
 	// measure opens no row for a grant. If this grant is faulty, enter will report it.
-	if _, fault := m.ReadGrant(m.grantGauge, &t.meters.event, &m.reading); fault != nil {
+	if _, fault := m.ReadGrant(m.grantGauge, &t.event, &m.reading); fault != nil {
 		return nil
 	}
-	return t.meters.rows.open(m.Meter, &m.reading)
+	return t.rows.open(m.Meter, &m.reading)
 }

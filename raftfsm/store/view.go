@@ -61,9 +61,8 @@ func (v readOnly) KeyHorizon(topic uint32) (time.Time, error) {
 		return time.Time{}, err
 	}
 	defer v.Return()
-	// This waits for a Write in progress, because a drop deletes its keys a moment before it shows its horizon.
-	v.s.meteringMu.Lock()
-	defer v.s.meteringMu.Unlock()
+	// A drop deletes its keys a moment before it shows its horizon.
+	v.s.metering.awaitWrite()
 	return v.s.KeyHorizon(t.Name), nil
 }
 
@@ -74,5 +73,5 @@ func (v readOnly) RemovedTimes(topic uint32) (layout.Span, error) {
 	}
 	defer v.Return()
 	t, _ := v.s.topicAt(topic)
-	return gen.timesRemovedFrom(topic, &t)
+	return readRemovedTimes(gen.db, gen.blocks, topic, &t)
 }

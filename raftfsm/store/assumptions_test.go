@@ -19,6 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // These tests check what the store assumes about Pebble. README.md has the list.
@@ -105,7 +107,7 @@ func (p barePebble) onlyTable() pebble.SSTableInfo {
 
 func (p barePebble) hasDurableKey() bool {
 	durable := &pebble.IterOptions{OnlyReadGuaranteedDurable: true}
-	found, err := iterate(p.DB, durable, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
+	found, err := view.Iterate(p.DB, durable, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
 	assert.NoError(p.t, err)
 	return found
 }
@@ -202,13 +204,13 @@ func TestSequenceNumbersTellEarlierWritesFromLaterOnes(t *testing.T) {
 	p, keys := openBarePebble(t), pebble.KeyRange{Start: layout.BlockKey(1), End: layout.BlockKey(2)}
 	p.flushBlocks(1)
 	p.flushBlocks(1)
-	through := lastSeqNum(p.levels())
-	require.False(t, isMerged(p.levels(), keys, through))
+	through := reclaim.LastSeqNum(p.levels())
+	require.False(t, reclaim.IsMerged(p.levels(), keys, through))
 	require.NoError(t, p.Compact(t.Context(), keys.Start, keys.End, false))
-	require.True(t, isMerged(p.levels(), keys, through))
+	require.True(t, reclaim.IsMerged(p.levels(), keys, through))
 	p.flushBlocks(1)
-	require.True(t, isMerged(p.levels(), keys, through), "later writes must not keep a purge busy")
-	require.False(t, isMerged(p.levels(), keys, lastSeqNum(p.levels())))
+	require.True(t, reclaim.IsMerged(p.levels(), keys, through), "later writes must not keep a purge busy")
+	require.False(t, reclaim.IsMerged(p.levels(), keys, reclaim.LastSeqNum(p.levels())))
 }
 
 func TestAnExcisedTableBeginsWithAKeyThatItHas(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -28,7 +29,7 @@ func allowRuns(s *Store) {
 	s.applied.raiseTo(version.Eras)
 }
 
-// openWithRuns opens a store that writes runs, but only when the test calls reclaim.
+// openWithRuns opens a store that writes runs, but only when the test calls reclaimOnce.
 func openWithRuns(t *testing.T, fs vfs.FS) *Store {
 	s := openStore(t, fs)
 	s.stopBackground()
@@ -36,15 +37,18 @@ func openWithRuns(t *testing.T, fs vfs.FS) *Store {
 	return s
 }
 
-// reclaim does a round of the work of deleteRemoved.
-func reclaim(t anyT, s *Store) {
-	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
-	require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
-	require.NoError(t, s.clean(t.Context(), s.gen, s.currentHorizon()))
+// stepsOf returns the single steps of deleteRemoved.
+func stepsOf(s *Store) reclaim.Steps { return s.gen.reclaimer.Inspect(s.currentHorizon()) }
+
+// reclaimOnce does a round of the work of deleteRemoved.
+func reclaimOnce(t anyT, s *Store) {
+	require.NoError(t, stepsOf(s).MergeShrunk(t.Context()))
+	require.NoError(t, stepsOf(s).DeleteBlocks(t.Context(), s.currentHorizon()))
+	require.NoError(t, stepsOf(s).Clean(t.Context(), s.currentHorizon()))
 }
 
 func runsOf(t require.TestingT, s *Store) []layout.IDRange {
-	runs, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (runs []layout.IDRange, err error) {
+	runs, err := view.Iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (runs []layout.IDRange, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			b, err := layout.CurrentBlock(it)
 			require.NoError(t, err)
@@ -121,9 +125,9 @@ func TestEmptiedBlocksBecomeRunsOnceTheVersionAllowsIt(t *testing.T) {
 	s.stopBackground()
 	addBlocks(t, s, "logs", 99)
 	addBlocks(t, s, "kept", 1)
-	addBlocks(t, s, "logs", shrinkSpan) // so that the next round doesn't come across all emptied blocks anyway
+	addBlocks(t, s, "logs", reclaim.ShrinkSpan) // so that the next round doesn't come across all emptied blocks anyway
 	removeTopic(t, s, "logs")
-	reclaim(t, s)
+	reclaimOnce(t, s)
 	require.Empty(t, runsOf(t, s))
 
 	allowRuns(s)
@@ -131,7 +135,7 @@ func TestEmptiedBlocksBecomeRunsOnceTheVersionAllowsIt(t *testing.T) {
 		addBlocks(t, s, "logs", 100)
 		removeTopic(t, s, "logs")
 		before := s.State()
-		reclaim(t, s)
+		reclaimOnce(t, s)
 		require.Equal(t, []layout.IDRange{{First: anchorInterval, Last: 99}, {First: 101, Last: s.LastID()}}, runsOf(t, s))
 		require.Equal(t, before, roundTrip(t, s).State())
 	}
@@ -143,18 +147,18 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 	t.Parallel()
 	s := openWithRuns(t, vfs.NewMem())
 	addBlocks(t, s, "kept", 1)
-	addBlocks(t, s, "logs", shrinkSpan/64)
+	addBlocks(t, s, "logs", reclaim.ShrinkSpan/64)
 	removeTopic(t, s, "logs")
-	reclaim(t, s)
-	addLongRun(t, s, 1<<33+shrinkSpan-2-s.LastID())
+	reclaimOnce(t, s)
+	addLongRun(t, s, 1<<33+reclaim.ShrinkSpan-2-s.LastID())
 	addBlocks(t, s, "between", 1) // the last id of a range that is shrunk together
 	between := s.LastID()
 	addLongRun(t, s, 1<<33)
-	addBlocks(t, s, "logs", rangeBlocks)
+	addBlocks(t, s, "logs", reclaim.RangeBlocks)
 	addBlocks(t, s, "kept", 1)
 	removeTopic(t, s, "logs")
 	removeTopic(t, s, "between")
-	reclaim(t, s)
+	reclaimOnce(t, s)
 	require.Equal(t, []layout.IDRange{{First: 2, Last: 257}, {First: 258, Last: s.LastID() - 1}}, runsOf(t, s))
 
 	visits := s.gen.blocks.Visits()
@@ -168,7 +172,7 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 		t.Errorf("the event was removed, but EventsAt yields %d, %v", r.ID, err)
 	}
 	erase(t, s, true, between)
-	require.NoError(t, s.purge(t.Context(), s.gen))
+	require.NoError(t, stepsOf(s).PurgeQueued(t.Context()))
 	last, err := s.chainAfter(s.LastID())
 	require.NoError(t, err)
 	require.Equal(t, s.applied.chain, last)
@@ -178,26 +182,26 @@ func TestRareEventsShareTheirTables(t *testing.T) {
 	t.Parallel()
 	s := openWithRuns(t, vfs.NewMem())
 	var kept []uint64
-	for range 5 * joinedTables {
+	for range 5 * reclaim.JoinedTables {
 		addBlocks(t, s, "kept", 1)
 		kept = append(kept, s.LastID())
 		addBlocks(t, s, "logs", 5)
 		removeTopic(t, s, "logs")
-		reclaim(t, s)
-		require.LessOrEqual(t, len(tablesOfBlocks(t, s, -1)), joinedTables)
-		addLongRun(t, s, tableIDs)
+		reclaimOnce(t, s)
+		require.LessOrEqual(t, len(tablesOfBlocks(t, s, -1)), reclaim.JoinedTables)
+		addLongRun(t, s, reclaim.SpanIDs)
 	}
-	s.gen.joined.Store(nil) // as after a start
+	stepsOf(s).Joined.Store(nil) // as after a start
 	s.startBackground()
 	awaitPurged(t, s, erase(t, s, false, kept[0]))
-	require.LessOrEqual(t, len(tablesOfBlocks(t, s, -1)), joinedTables+1)
+	require.LessOrEqual(t, len(tablesOfBlocks(t, s, -1)), reclaim.JoinedTables+1)
 	requireKept(t, s, kept[1:]...)
 }
 
 func TestReadersRaceWithRuns(t *testing.T) {
 	t.Parallel()
 	s := openWithRuns(t, vfs.NewMem())
-	s.opts.rewriteBytes = 2 << 10
+	s.gen.reclaimer.StepBytes = 2 << 10
 	var kept []uint64
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 10 {
@@ -213,7 +217,7 @@ func TestReadersRaceWithRuns(t *testing.T) {
 	require.NoError(t, err)
 	var cleaning sync.WaitGroup
 	defer cleaning.Wait()
-	cleaning.Go(func() { assert.NoError(t, s.clean(t.Context(), s.gen, s.currentHorizon())) })
+	cleaning.Go(func() { assert.NoError(t, stepsOf(s).Clean(t.Context(), s.currentHorizon())) })
 	for len(runsOf(t, s)) < len(kept) && !t.Failed() {
 		requireKept(t, s, kept...)
 		got, err := s.chainAfter(kept[9])
@@ -232,15 +236,15 @@ func TestAPurgeReachesAbsorbedBlocks(t *testing.T) {
 	addBlocks(t, s, "kept", 1)
 	addBlocks(t, s, "logs", 5)
 	removeTopic(t, s, "logs")
-	reclaim(t, s)
-	addLongRun(t, s, tableIDs)
+	reclaimOnce(t, s)
+	addLongRun(t, s, reclaim.SpanIDs)
 	secret := fillRandom(t, s, 1, "logs")[0]
 	removeTopic(t, s, "logs")
 	require.NoError(t, s.gen.compact(t.Context(), layout.BlockKey(0), layout.KeyAfter(kindBlock)))
 	shrinkAll(t, s)
 	require.Positive(t, tracesOf(t, fs, secret))
 	erase(t, s, true)
-	require.NoError(t, s.purge(t.Context(), s.gen))
+	require.NoError(t, stepsOf(s).PurgeQueued(t.Context()))
 	require.Zero(t, tracesOf(t, fs, secret))
 }
 
@@ -251,9 +255,9 @@ func TestVerifyChecksRuns(t *testing.T) {
 	addBlocks(t, s, "logs", 2*anchorInterval)
 	addBlocks(t, s, "kept", 1)
 	removeTopic(t, s, "logs")
-	reclaim(t, s)
+	reclaimOnce(t, s)
 	requireVerified(t, s)
-	good, err := getIfAny(s.gen.db, layout.BlockKey(2))
+	good, err := view.GetIfAny(s.gen.db, layout.BlockKey(2))
 	require.NoError(t, err)
 	for i := 8; i < layout.RunLen; i++ { // only Pebble's checksum covers processed_at
 		bad := slices.Clone(good)
@@ -302,22 +306,22 @@ func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
 	addBlocks(t, s, "kept", 1)
 	addBlocks(t, s, "logs", 70)
 	removeTopic(t, s, "logs")
-	reclaim(t, s)
+	reclaimOnce(t, s)
 	allowRuns(s)
-	addBlocks(t, s, "logs", rangeBlocks)
+	addBlocks(t, s, "logs", reclaim.RangeBlocks)
 	addBlocks(t, s, "kept", 1)
 	removeTopic(t, s, "logs")
 	_, err := s.Flush()
 	require.NoError(t, err)
 
 	seen := make(map[string]bool)
-	for _, crash := range c.during(func() { reclaim(t, s) }) {
+	for _, crash := range c.during(func() { reclaimOnce(t, s) }) {
 		state, _, err := Verify(t.Context(), testDir, Options{FS: crash.disk})
 		require.NoError(t, err, crash.op)
 		require.Equal(t, s.State(), state, crash.op)
 		after := openWithRuns(t, crash.disk)
 		seen[fmt.Sprint(runsOf(t, after))] = true
-		reclaim(t, after)
+		reclaimOnce(t, after)
 		require.Equal(t, []layout.IDRange{{First: 2, Last: s.LastID() - 1}}, runsOf(t, after), crash.op)
 		require.NoError(t, after.Close())
 	}
@@ -350,6 +354,6 @@ func TestABackfillSkipsRemovedBlocksWithOrWithoutRuns(t *testing.T) {
 		}))
 		require.Equal(t, want, found)
 		require.LessOrEqual(t, visits, 3*(2+read.FewBlocks))
-		reclaim(t, s)
+		reclaimOnce(t, s)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 )
 
 func TestSmallTablesOfBlocksAreNotStrandedInL0(t *testing.T) {
@@ -18,7 +19,7 @@ func TestSmallTablesOfBlocksAreNotStrandedInL0(t *testing.T) {
 	s, err := Open(testDir, Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20, sizes: sizes})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
-	for i := range strandedTables + 1 {
+	for i := range reclaim.StrandedTables + 1 {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`))
 		require.NoError(t, s.gen.db.Flush())
 	}

@@ -340,6 +340,6 @@ func TestLookupsKeepNeitherTooManyNorDeletedTablesOpen(t *testing.T) {
 	require.Equal(t, 2, open())
 	// No lookup follows, as after a purge on an idle node.
 	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
-	require.NoError(t, s.newPurge(s.gen, s.currentHorizon()).awaitOldFiles(t.Context()))
+	require.NoError(t, stepsOf(s).AwaitOldFiles(t.Context()))
 	require.Zero(t, open())
 }

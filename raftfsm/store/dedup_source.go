@@ -91,7 +91,7 @@ func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, err
 // getStored returns what is stored under a key. It's slower than [dedup.Finder], but any goroutine may call it.
 func getStored(db pebble.Reader, k dedup.Key) (dedup.Value, error) {
 	key := k.Encode()
-	value, err := getIfAny(db, key[:])
+	value, err := view.GetIfAny(db, key[:])
 	if value == nil || err != nil {
 		return dedup.Value{}, err
 	}

@@ -43,7 +43,7 @@ func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 		return c, err
 	}
 	defer s.genMu.RUnlock()
-	c, err = iterate(gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (layout.Chain, error) {
+	c, err = view.Iterate(gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (layout.Chain, error) {
 		if !it.SeekLT(layout.BlockKey(id + 1)) {
 			return layout.Chain{}, view.Missing(id)
 		}
@@ -54,52 +54,13 @@ func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 		if b.IsRun() {
 			return b.Run().Before, nil
 		}
-		return chainBefore(it, b.Last()+1)
+		return layout.ChainBefore(it, b.Last()+1)
 	})
 	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
 	if id < gen.blocks.Floor() {
 		return c, view.ErrRemoved
 	}
 	return c, view.ReadError(err)
-}
-
-// chainBefore computes the chain before the block that begins with first, from the last anchor or run. It changes the
-// iterator's bounds. One iterator must read both anchors and blocks, because a run can replace them at any time.
-func chainBefore(it *pebble.Iterator, first uint64) (c layout.Chain, err error) {
-	// The first blocks have no anchor, and their chain starts at zero.
-	var from uint64
-	it.SetBounds(anchorKey(0), anchorKey(first+1))
-	if it.Last() {
-		if from, err = parseAnchorKey(it.Key()); err != nil {
-			return c, err
-		}
-		copy(c[:], it.Value())
-	}
-	if err := it.Error(); err != nil || from == first {
-		return c, err
-	}
-	type link struct {
-		first   uint64
-		written [sha256.Size]byte
-	}
-	var links []link
-	h := sha256.New()
-	it.SetBounds(layout.BlockKey(from), layout.BlockKey(first))
-	for ok := it.Last(); ok; ok = it.Prev() {
-		b, err := layout.CurrentBlock(it)
-		if err != nil {
-			return c, err
-		}
-		if b.IsRun() {
-			c = b.Run().After
-			break
-		}
-		links = append(links, link{b.First, b.WrittenHash(h, it.Value())})
-	}
-	for _, l := range slices.Backward(links) {
-		c.Extend(h, layout.BlockKey(l.first), l.written)
-	}
-	return c, nil
 }
 
 // anchorInterval is how many blocks apart the anchors are. An anchor stores the chain before a
@@ -116,7 +77,7 @@ func (t *txn) addAnchor(first uint64) {
 	if !hasAnchor(t.applied.blocks) {
 		return
 	}
-	if err := t.batch.Set(anchorKey(first), t.applied.chain[:], nil); err != nil {
+	if err := t.batch.Set(layout.AnchorKey(first), t.applied.chain[:], nil); err != nil {
 		t.err = err
 	}
 }

@@ -9,6 +9,7 @@
 // one Pebble batch, together with the log position of the batches.
 //
 // Queries and scans are the work of the internal packages read and fieldindex, which can't write to the database.
+// Package reclaim takes removed and erased events out of the files, and can't reach a transaction.
 //
 // The package guarantees:
 //   - The disk contains the complete state after some log position. Pebble runs without a write-ahead log
@@ -61,7 +62,7 @@
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	ml                                          the bytes that were removed when the indexes were last cleaned: u64
 //	mn meter u32                                a meter's thresholds, see package notice
-//	mp                                          how many removed events are swept: u64, see sweep.go
+//	mp                                          how many removed events are swept: u64, see package reclaim
 //	mp topic id u32                             the topic's last swept event: id u64
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64

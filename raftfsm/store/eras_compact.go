@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -20,8 +21,11 @@ import (
 // L0, where each costs a filter per lookup, and a drop wouldn't free them. This file compacts such eras. It finds its
 // work in the list of tables, so it resumes after a restart or a snapshot.
 
-// dropPatience is how long Pebble gets to delete the tables of dropped eras on its own.
-const dropPatience = 30 * time.Second
+// Pebble gets dropPatience to delete the tables of dropped eras on its own. The store checks after each dropPoll.
+const (
+	dropPatience = 30 * time.Second
+	dropPoll     = 200 * time.Millisecond
+)
 
 // noteEraChange wakes keepCompactingEras. It never blocks.
 func (g *generation) noteEraChange() {
@@ -112,11 +116,11 @@ func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) map[uint32
 func (g *generation) awaitDeletedTables(ctx context.Context, number uint32) error {
 	keys := eraRange(number)
 	for {
-		if size, err := g.db.EstimateDiskUsage(keys.Start, keys.End); err != nil || size <= rewriteBytes {
+		if size, err := g.db.EstimateDiskUsage(keys.Start, keys.End); err != nil || size <= reclaim.DefaultStepBytes {
 			return err
 		}
 		select {
-		case <-time.After(roomPoll):
+		case <-time.After(dropPoll):
 		case <-ctx.Done():
 			return nil
 		}
@@ -136,7 +140,7 @@ func (s *Store) compactEra(ctx context.Context, gen *generation, number uint32) 
 		if step < steps {
 			end = binary.BigEndian.AppendUint64(slices.Clone(keys.Start), math.MaxUint64/steps*step)
 		}
-		if err := s.awaitRoomForKeys(ctx, gen); err != nil {
+		if err := gen.reclaimer.AwaitSpace(ctx); err != nil {
 			return err
 		}
 		if err := gen.compact(ctx, start, end); err != nil {
@@ -145,18 +149,4 @@ func (s *Store) compactEra(ctx context.Context, gen *generation, number uint32) 
 		start = end
 	}
 	return nil
-}
-
-// awaitRoomForKeys is like awaitRoom, but leaves the blocks to their own goroutine.
-func (s *Store) awaitRoomForKeys(ctx context.Context, gen *generation) error {
-	for ctx.Err() == nil {
-		if lacks, err := s.lackOfRoom(gen); err != nil || lacks == 0 {
-			return err
-		}
-		select {
-		case <-time.After(roomPoll):
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
 }

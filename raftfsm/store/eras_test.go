@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // eraScript drives a store whose topic has keep-keys. Its event n has the event_id n, and is dated at second n.
@@ -179,7 +180,7 @@ func TestADropDeletesTheNotesOfItsRefusals(t *testing.T) {
 	s.write(Step{Erasures: []PurgeRequest{{Index: s.Applied().Index + 1, Scope: Scope{All: true}}}})
 	s.write(Step{Records: records(datedEvent(301)), Limits: meter.Limits(nil).Append([]meter.Limit{{Meter: 1}}), IDs: new(Range)})
 	note := func() []byte {
-		value, err := getIfAny(s.gen.db, refusalKey(dedup.NewKey(third, []byte("301"))))
+		value, err := view.GetIfAny(s.gen.db, refusalKey(dedup.NewKey(third, []byte("301"))))
 		require.NoError(t, err)
 		return value
 	}

@@ -12,12 +12,14 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Erasing takes two steps. A commit records which events are erased, and after that, readers skip
-// them. Later, each node purges them from its files at its own pace, see purge.go.
+// them. Later, each node purges them from its files at its own pace, see package reclaim.
 
 // ErasedEvent is an event that is erased, or about to be.
 type ErasedEvent = view.ErasedEvent
@@ -90,6 +92,10 @@ func readErased(it *pebble.Iterator) (s view.ErasedSet, err error) {
 	return s.With(events), it.Error()
 }
 
+// expectsMore reports whether a request forgets some rows of a meter. A person's request can take thousands of these,
+// and ends with a note, which has no rows.
+func (e *PurgeRequest) expectsMore() bool { return len(e.Rows) > len(meter.PrefixOf(0)) }
+
 // erase records an erasure, and queues its purge.
 func (t *txn) erase(e *PurgeRequest) error {
 	t.erased = e.After.set
@@ -105,9 +111,7 @@ func (t *txn) erase(e *PurgeRequest) error {
 	if err := t.addScope(e.Index, e.Scope); err != nil {
 		return err
 	}
-	request := *e
-	request.Rows = t.meters.rowsToPurge(e.Rows)
-	return queuePurge(t.batch, &request)
+	return reclaim.Enqueue(t.batch, reclaim.Request{Index: e.Index, IDs: e.IDs, Expired: e.Expired, Rows: t.meters.rowsToPurge(e.Rows)})
 }
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps

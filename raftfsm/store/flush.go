@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Flush writes all commits to disk and returns the durable position, which is at least
@@ -106,7 +107,7 @@ func (s *Store) durableMeta(gen *generation, name string) (RaftPosition, []byte,
 	// There is no write-ahead log, so a crash loses whatever is only in the memtables.
 	onDisk.OnlyReadGuaranteedDurable = true
 	// One iterator reads both, so a flush in between can't pair the position with a later value.
-	p, err := iterate(gen.db, onDisk, func(it *pebble.Iterator) (positioned, error) {
+	p, err := view.Iterate(gen.db, onDisk, func(it *pebble.Iterator) (positioned, error) {
 		applied, err := readAppliedState(it)
 		if err != nil {
 			return positioned{}, err

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // goldenEvent returns an event with the record
@@ -94,7 +95,7 @@ func TestKeyspaceBytes(t *testing.T) {
 	}))
 
 	got := make(map[string]string)
-	_, err := iterate(s.gen.db, &pebble.IterOptions{}, func(it *pebble.Iterator) (struct{}, error) {
+	_, err := view.Iterate(s.gen.db, &pebble.IterOptions{}, func(it *pebble.Iterator) (struct{}, error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			got[hex.EncodeToString(it.Key())] = hex.EncodeToString(it.Value())
 		}

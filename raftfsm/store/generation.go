@@ -9,9 +9,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/livedb"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -30,14 +30,8 @@ type generation struct {
 	flushed chan struct{}
 	// keyWaitAtFlush is what [Memory.KeyWait] was when the last flush began.
 	keyWaitAtFlush atomic.Int64
-	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
-	cleanedFloor uint64
-	// joined has the spans that [Store.joinSpans] has chosen, in order.
-	joined atomic.Pointer[[]layout.IDRange]
-	// swept is how many removed events the sweeps have durably purged. A sweep is due while it's below sweepGoal.
-	swept, sweepGoal atomic.Uint64
-	// trimmed receives a signal when events were removed or erased, or a sweep is due.
-	trimmed chan struct{}
+	reclaimer      *reclaim.Reclaimer
+	spans          reclaim.Spans
 	// erasChanged receives a signal when an era has ended or was dropped.
 	erasChanged chan struct{}
 	// checkpoints counts the checkpoints that have links to the database's files.
@@ -71,8 +65,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 		return nil, summary{}, fmt.Errorf("%s: %w: holds the log up to index %d; it has held index %d",
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
 	}
-	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), trimmed: make(chan struct{}, 1)}
-	gen.erasChanged = make(chan struct{}, 1)
+	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), erasChanged: make(chan struct{}, 1)}
 	gen.rows.missed = make(chan struct{}, 1)
 	if gen.rows.Filter, err = offheap.NewFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
@@ -89,7 +82,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	gen.refs.Store(1)
 	gen.blocks, gen.owner = view.NewDB(gen.db, s.fs, dir, sum.horizon)
 	gen.owner.SetFloor(sum.floor)
-	gen.swept.Store(sum.swept)
+	gen.reclaimer = s.newReclaimer(gen, sum.swept)
 	return gen, sum, nil
 }
 
@@ -159,6 +152,15 @@ func (s *Store) drop(gen *generation) {
 }
 
 func generationName(number uint64) string { return fmt.Sprintf("%s%06d", generationPrefix, number) }
+
+// noteFlush announces the tables of a flush. Pebble holds its mutex during the call, so it must not block.
+func (g *generation) noteFlush() {
+	g.files.NoteChange()
+	select {
+	case g.flushed <- struct{}{}:
+	default:
+	}
+}
 
 // compact merges the tables that have keys from start to end. If ctx ends, it only stops waiting: Pebble panics
 // if a manual compaction is canceled after it was chosen but before it starts.

@@ -156,7 +156,7 @@ func (g *keyGrower) recordRemovedEvents(sum *summary) {
 	set(layout.BlockKey(g.firstID), run.Encode())
 	applied.blocks++
 	if hasAnchor(applied.blocks) {
-		set(anchorKey(g.firstID), applied.chain[:])
+		set(layout.AnchorKey(g.firstID), applied.chain[:])
 	}
 	applied.add(Counters{Received: g.ids, Unique: g.ids})
 	set(appliedStateKey(), applied.encode())

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // holding returns a step in which each customer holds 4 of 12 at a time. A ttl of 0 releases the holds.
@@ -117,7 +118,7 @@ func TestVerifyFindsDamagedHolds(t *testing.T) {
 				}
 				_, err := verifyDatabase(s.gen.db, true)
 				require.NoError(t, err)
-				_, err = iterate(s.gen.db, layout.KeysOf(kind), func(it *pebble.Iterator) (bool, error) {
+				_, err = view.Iterate(s.gen.db, layout.KeysOf(kind), func(it *pebble.Iterator) (bool, error) {
 					return it.First(), damage(s.gen.db.DB, slices.Clone(it.Key()), slices.Clone(it.Value()))
 				})
 				require.NoError(t, err)

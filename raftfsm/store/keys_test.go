@@ -19,7 +19,7 @@ func FuzzKeys(f *testing.F) {
 	f.Add(layout.BlockKey(1<<64 - 1))
 	f.Add(layout.TopicKey(2, 3))
 	f.Add(topicMetaKey(4))
-	f.Add(anchorKey(5))
+	f.Add(layout.AnchorKey(5))
 	f.Add(layout.TimeKey(0, 6, 7))
 	f.Add(appliedStateKey())
 	f.Add(namedKey("machine"))

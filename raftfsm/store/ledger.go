@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // This file writes the ledger of package meter to the database, and loads it. The ledger is in memory, so
@@ -100,7 +101,7 @@ func (t *meterTxn) forgetHeld(rows meter.Prefix) error {
 	}
 	keys := prefixRange(kindHeld, rows)
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
-	isHeld, err := iterate(t.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
+	isHeld, err := view.Iterate(t.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
 	prefix := string(rows)
 	for c := range ledger.ChangedRows() { // the database lacks this transaction's holds
 		if isHeld || strings.HasPrefix(c.Row, prefix) {
@@ -140,7 +141,7 @@ func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 
 // loadKeys calls load for each key of a kind, without its first byte. It returns the sum of their hashes.
 func loadKeys(db pebble.Reader, kind byte, load func(key, value []byte) error) (uint64, error) {
-	return iterate(db, layout.KeysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
+	return view.Iterate(db, layout.KeysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			value, err := it.ValueAndErr()
 			if err != nil {

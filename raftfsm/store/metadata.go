@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Meta returns an entry of the state machine's metadata after the last commit, or nil if the entry
@@ -34,7 +35,7 @@ func (s *Store) Metadata() (map[string][]byte, error) {
 }
 
 func readMetadata(db pebble.Reader) (map[string][]byte, error) {
-	return iterate(db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
+	return view.Iterate(db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
 		entries := make(map[string][]byte)
 		for _, prefix := range [][]byte{{kindMeta, metaHidden}, {kindMeta, metaSkipped}, namedKey("")} {
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
@@ -53,7 +54,7 @@ func readMetadata(db pebble.Reader) (map[string][]byte, error) {
 }
 
 func readMeta(db pebble.Reader, name string) ([]byte, error) {
-	value, err := getIfAny(db, metaKey(name))
+	value, err := view.GetIfAny(db, metaKey(name))
 	if err != nil {
 		return nil, fmt.Errorf("metadata %q: %w", name, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // A meter lacks the events that retention had removed before it could count them. The topics' [removedTimes] keep
@@ -55,7 +56,7 @@ func (s *Store) MeterMayLackRemoved(m *meter.State, selection *eval.Selection) (
 		return false, err
 	}
 	defer s.genMu.RUnlock()
-	value, err := getIfAny(gen.db, meterKey(metaUnseenTimes, m.Number))
+	value, err := view.GetIfAny(gen.db, meterKey(metaUnseenTimes, m.Number))
 	if err != nil || value == nil {
 		return false, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/internal/invariant"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 )
 
 // Options configures a store. The zero value is a store on disk with the default settings.
@@ -50,7 +51,7 @@ type Options struct {
 	Columns []string
 	// indexFileIDs is how many ids a file of the index covers. 0 means the constant of that name.
 	indexFileIDs uint64
-	// rewriteBytes replaces the constant of that name, unless it's 0.
+	// rewriteBytes replaces [reclaim.DefaultStepBytes], unless it's 0.
 	rewriteBytes uint64
 	// OnStall is called with true when writes start to wait for the disk, and with false when they
 	// continue. It must not block.
@@ -79,7 +80,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.OpenTables = cmp.Or(o.OpenTables, 1000)
 	o.sizes = cmp.Or(o.sizes, defaultKeySizes(o.FilterBytes))
 	o.indexFileIDs = cmp.Or(o.indexFileIDs, fieldindex.MaxFileIDs)
-	o.rewriteBytes = cmp.Or(o.rewriteBytes, rewriteBytes)
+	o.rewriteBytes = cmp.Or(o.rewriteBytes, reclaim.DefaultStepBytes)
 	o.RowCacheBytes = cmp.Or(o.RowCacheBytes, 128<<20)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnStall == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -112,7 +113,7 @@ func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 
 func TestParallelScanSeesOneState(t *testing.T) {
 	t.Parallel()
-	const events = 2 * shrinkSpan
+	const events = 2 * reclaim.ShrinkSpan
 	fill := func(t *testing.T) *Store {
 		s := openStore(t, vfs.NewMem())
 		for id := 0; id < events; {
@@ -198,7 +199,7 @@ func TestATotalOnlyFailsIfItsEventsAreGone(t *testing.T) {
 		"their blocks are shrunk":     {rewrite: shrinkAll, isGone: true},
 		"their records are purged": {isGone: true, rewrite: func(t *testing.T, s *Store) {
 			erase(t, s, true)
-			require.NoError(t, s.purge(t.Context(), s.gen))
+			require.NoError(t, stepsOf(s).PurgeQueued(t.Context()))
 		}},
 		"a snapshot lacks them": {isGone: true, rewrite: func(t *testing.T, s *Store) {
 			sender := roundTrip(t, s)
@@ -238,7 +239,7 @@ func TestATotalOnlyFailsIfItsEventsAreGone(t *testing.T) {
 // shrinkAll drops the records of all removed events. The store's background tasks must be stopped.
 func shrinkAll(t *testing.T, s *Store) {
 	t.Helper()
-	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, s.LastID()+1)
+	_, err := stepsOf(s).ShrinkSome(t.Context(), s.currentHorizon(), 0, s.LastID()+1)
 	require.NoError(t, err)
 }
 

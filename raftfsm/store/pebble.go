@@ -39,8 +39,6 @@ const (
 	// tableBytes is the size of a table. With larger tables, each compaction rewrites more dedup
 	// keys that could have stayed where they are.
 	tableBytes = 4 << 20
-	// tableIDs is the maximum range of event ids in one table of blocks, unless spans are joined. It's a power of two.
-	tableIDs = 1 << 16
 	// baseBytes is the size of the first level below L0. With a smaller size, dedup keys are
 	// rewritten once more on their way down. With a larger size, each compaction into this level
 	// takes longer.
@@ -143,7 +141,7 @@ func (g *generation) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []b
 	case start[0] == kindBlock:
 		end = layout.KeyAfter(kindBlock)
 		// next wraps around to 0 in the last span.
-		if next := g.spanOf(idAt(start)).Last + 1; next > 0 {
+		if next := g.spans.At(start).Last + 1; next > 0 {
 			end = layout.BlockKey(next)
 		}
 	case start[0] <= kindDedup:
@@ -231,22 +229,4 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 // closeDB closes a database that was open for writing.
 func (s *Store) closeDB(db *pebble.DB) error {
 	return s.finish(func() error { return view.ReadError(db.Close()) })
-}
-
-// iterate calls read with a new iterator and closes the iterator. If the iterator has an error,
-// iterate returns that error, because read may have seen only a part of the data.
-func iterate[T any](db pebble.Reader, o *pebble.IterOptions, read func(*pebble.Iterator) (T, error)) (T, error) {
-	var none T
-	it, err := db.NewIter(o)
-	if err != nil {
-		return none, view.ReadError(err)
-	}
-	value, err := read(it)
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return none, view.ReadError(err)
-	}
-	if err != nil {
-		return none, view.ReadError(err)
-	}
-	return value, nil
 }

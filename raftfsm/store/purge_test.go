@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -392,7 +393,7 @@ func TestATableThatEndsWhereARangeStartsNeedsNoMerge(t *testing.T) {
 		require.NoError(t, db.Flush())
 		levels, err := db.SSTables()
 		require.NoError(t, err)
-		return isMerged(levels, keys, lastSeqNum(levels))
+		return reclaim.IsMerged(levels, keys, reclaim.LastSeqNum(levels))
 	}
 	require.NoError(t, db.Set(keys.Start, []byte("old"), nil))
 	require.True(t, isMergedAfterFlush())
@@ -410,14 +411,14 @@ func TestAPurgeNeverRewritesADedupKey(t *testing.T) {
 	fillRandom(t, s, 5, "a", "b")
 	ofFirstTopic := pebble.KeyRange{Start: []byte{kindDedup}, End: []byte{kindDedup, 0, 0, 0, 1}}
 	require.NoError(t, s.gen.db.Excise(t.Context(), ofFirstTopic))
-	p := s.newPurge(s.gen, s.currentHorizon())
-	require.ErrorIs(t, p.rewriteVirtualTables(t.Context()), oncelog.ErrCorrupt)
+	p := stepsOf(s)
+	require.ErrorIs(t, p.RewriteVirtualTables(t.Context()), oncelog.ErrCorrupt)
 }
 
 // countListings returns a purge, and how often it has listed the tables.
-func countListings(s *Store) (*purge, *int) {
-	p, listings := s.newPurge(s.gen, s.currentHorizon()), 0
-	p.listTables = func(o ...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error) {
+func countListings(s *Store) (reclaim.Steps, *int) {
+	p, listings := stepsOf(s), 0
+	*p.ListTables = func(o ...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error) {
 		listings++
 		return s.gen.db.SSTables(o...)
 	}
@@ -428,7 +429,7 @@ func countListings(s *Store) (*purge, *int) {
 func writeSpans(t *testing.T, s *Store, spans uint64) (ranges []pebble.KeyRange) {
 	t.Helper()
 	for span := range spans {
-		keys := pebble.KeyRange{Start: layout.BlockKey(span*tableIDs + 1), End: layout.BlockKey(span*tableIDs + 2)}
+		keys := pebble.KeyRange{Start: layout.BlockKey(span*reclaim.SpanIDs + 1), End: layout.BlockKey(span*reclaim.SpanIDs + 2)}
 		require.NoError(t, s.gen.db.Set(keys.Start, []byte("events"), pebble.NoSync))
 		ranges = append(ranges, keys)
 	}
@@ -443,7 +444,7 @@ func TestAPurgeDoesNotListTheTablesForEachRange(t *testing.T) {
 	writeSpans(t, s, 20)
 	ranges := writeSpans(t, s, 20)
 	p, listings := countListings(s)
-	require.NoError(t, p.merge(t.Context(), ranges...))
+	require.NoError(t, p.Merge(t.Context(), ranges...))
 	require.Len(t, tablesOfBlocks(t, s, -1), 20)
 	require.Less(t, *listings, 5)
 }
@@ -457,7 +458,7 @@ func TestALongWaitForOldFilesRarelyListsTheTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.ErrorIs(t, p.awaitOldFiles(ctx), context.DeadlineExceeded)
+		require.ErrorIs(t, p.AwaitOldFiles(ctx), context.DeadlineExceeded)
 	})
 	require.Less(t, *listings, 200)
 }
@@ -501,19 +502,19 @@ func TestAPurgeStopsFlushingBeforePublishersMustWait(t *testing.T) {
 	defer close(disk.resume)
 	s := openStore(t, disk)
 	s.stopBackground()
-	p := s.newPurge(s.gen, s.currentHorizon())
+	p := stepsOf(s)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // so that merge returns instead of waiting
 	for i := range sublevels + 10 {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`))
-		require.ErrorIs(t, p.merge(ctx), context.Canceled)
+		require.ErrorIs(t, p.Merge(ctx), context.Canceled)
 	}
 	require.EqualValues(t, sublevels, s.gen.db.Metrics().Levels[0].Sublevels)
 
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.NoError(t, p.awaitCompactions(ctx), "the wait ends even if compactions never catch up")
+		require.NoError(t, p.AwaitCompactions(ctx), "the wait ends even if compactions never catch up")
 	})
 }
 
@@ -522,20 +523,20 @@ func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	s.stopBackground()
-	p := s.newPurge(s.gen, s.currentHorizon())
+	p := stepsOf(s)
 	const blocksPerSpan = 4 // and ten of them fill a step
 	payload := fmt.Sprintf(`"%0*d"`, int(s.opts.MemTableBytes/20), 0)
 	records := []layout.Record{AppendRecord(nil, event("a", "1", payload))}
 	value := make([]byte, layout.BlockLen(records))
 	layout.PutBlock(value, 0, records)
 	for i := range uint64(4 * blocksPerSpan) {
-		id := 1 + i*tableIDs/blocksPerSpan
+		id := 1 + i*reclaim.SpanIDs/blocksPerSpan
 		require.NoError(t, s.gen.db.Set(layout.BlockKey(id), value, pebble.NoSync))
-		p.ids = append(p.ids, id)
+		*p.IDs = append(*p.IDs, id)
 	}
-	_, end, err := p.blankSome(1)
+	_, end, err := p.BlankSome(1)
 	require.NoError(t, err)
-	require.EqualValues(t, 2*tableIDs+1, p.next(end))
+	require.EqualValues(t, 2*reclaim.SpanIDs+1, p.Next(end))
 }
 
 // A search asks for each event of the log whether it's erased.

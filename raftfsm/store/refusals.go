@@ -70,7 +70,7 @@ func refusalKeyOf(encoded []byte) []byte { return append(scopesKey('r'), encoded
 
 // readScopes reads the scopes of a database.
 func readScopes(db pebble.Reader) (s scopes, err error) {
-	value, err := getIfAny(db, scopesKey())
+	value, err := view.GetIfAny(db, scopesKey())
 	if value == nil {
 		return s, err
 	}
@@ -198,7 +198,7 @@ func (t *txn) getIndex(key []byte) (uint64, error) {
 	if index, found := t.indexes[string(key)]; found {
 		return index, nil
 	}
-	value, err := getIfAny(t.gen.db, key)
+	value, err := view.GetIfAny(t.gen.db, key)
 	if value == nil {
 		return 0, err
 	}
@@ -206,17 +206,4 @@ func (t *txn) getIndex(key []byte) (uint64, error) {
 		return 0, fmt.Errorf("%w: entry %x of an erasure's scope", oncelog.ErrCorrupt, key)
 	}
 	return binary.BigEndian.Uint64(value), err
-}
-
-// getIfAny returns a copy of a key's value, or nil.
-func getIfAny(db pebble.Reader, key []byte) ([]byte, error) {
-	value, closer, err := db.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, view.ReadError(err)
-	}
-	// The copy of an empty value must not be nil, which means that the key doesn't exist.
-	return append([]byte{}, value...), closer.Close()
 }

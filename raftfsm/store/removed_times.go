@@ -101,7 +101,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *layout.Topic) error {
 		times = times.Union(e.Span)
 		return err
 	}
-	complete, err := iterate(t.gen.db, &pebble.IterOptions{LowerBound: from, UpperBound: to},
+	complete, err := view.Iterate(t.gen.db, &pebble.IterOptions{LowerBound: from, UpperBound: to},
 		func(it *pebble.Iterator) (complete bool, err error) {
 			ok := it.First()
 			for n := 0; ok && n < trimEntries; n++ {

@@ -81,7 +81,7 @@ func (g *generation) planTrim(ctx context.Context, id uint32, t *layout.Topic, k
 	var last, next uint64 // the last block that is removed and the first one that is kept
 	// The index is read after the topic's counters, so it contains all blocks that they count.
 	ofTopic := &pebble.IterOptions{LowerBound: layout.TopicKey(id, 0), UpperBound: layout.TopicKey(id+1, 0)}
-	_, err = iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err = view.Iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The topic's first event may be in the middle of a block, whose entry then has a lower id.
 		for ok := it.SeekLT(layout.TopicKey(id, t.First+1)); ok; ok = it.Next() {
 			if err := context.Cause(ctx); err != nil {

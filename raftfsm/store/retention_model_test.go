@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // retained is a model of a log with retention. It keeps all events, and the last removed id of each
@@ -190,7 +191,7 @@ func TestRetentionModel(t *testing.T) {
 				allowRuns(s)
 				m.replay(t, s)
 				s.stopBackground()
-				reclaim(t, s)
+				reclaimOnce(t, s)
 				s.startBackground()
 			},
 			"flush":   func(t *rapid.T) { _, err := s.Flush(); require.NoError(t, err) },
@@ -243,7 +244,7 @@ func TestRetentionModel(t *testing.T) {
 
 // shrunkBlocks returns how many blocks were rewritten without their removed events.
 func shrunkBlocks(t require.TestingT, s *Store) (n int) {
-	_, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (struct{}, error) {
+	_, err := view.Iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (struct{}, error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			b, err := layout.CurrentBlock(it)
 			require.NoError(t, err)

@@ -23,6 +23,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/livedb"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -110,7 +111,7 @@ func TestDescendingReadWhileBlocksAreDeleted(t *testing.T) {
 			for r, err := range s.Events(t.Context(), q) {
 				require.NoError(t, err)
 				if got = append(got, r.ID); len(got) == 1 {
-					require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
+					require.NoError(t, stepsOf(s).DeleteBlocks(t.Context(), s.currentHorizon()))
 					require.Equal(t, uint64(old+1), s.gen.blocks.Floor())
 				}
 			}
@@ -127,7 +128,7 @@ func removeAll(t *testing.T, s *Store, events uint64) {
 	require.NoError(t, err)
 	require.Len(t, trims, 2)
 	apply(t, s, s.Applied().Index+1, entry{trims: trims})
-	want, err := lastAnchor(s.gen.db, s.currentHorizon().First)
+	want, err := reclaim.LastAnchor(s.gen.db, s.currentHorizon().First)
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return s.gen.blocks.Floor() >= want }, time.Minute, time.Millisecond)
 	require.Eventually(t, func() bool {
@@ -400,16 +401,16 @@ func TestDamagedTrimmedStoreIsFound(t *testing.T) {
 	require.NoError(t, receive())
 	first := s.gen.blocks.Floor()
 	require.Greater(t, first, uint64(1))
-	value, closer, err := s.gen.db.Get(anchorKey(first))
+	value, closer, err := s.gen.db.Get(layout.AnchorKey(first))
 	require.NoError(t, err)
 	other := bytes.Clone(value)
 	require.NoError(t, closer.Close())
 	other[7] ^= 1
-	require.NoError(t, s.gen.db.Set(anchorKey(first), other, pebble.NoSync))
+	require.NoError(t, s.gen.db.Set(layout.AnchorKey(first), other, pebble.NoSync))
 	require.NoError(t, s.gen.db.Flush())
 	stream = streamOf(t, s)
 	require.ErrorContains(t, receive(), "do not have the digest of the anchor after them")
-	require.NoError(t, s.gen.db.Delete(anchorKey(first), pebble.NoSync))
+	require.NoError(t, s.gen.db.Delete(layout.AnchorKey(first), pebble.NoSync))
 	require.NoError(t, s.gen.db.Flush())
 	stream = streamOf(t, s)
 	require.ErrorContains(t, receive(), fmt.Sprintf("anchor before event %d", first))
@@ -430,8 +431,9 @@ func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
 	t.Parallel()
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
 	require.NoError(t, err)
-	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
-	require.ErrorIs(t, new(Store).mergeShrunk(t.Context(), &generation{db: &livedb.DB{DB: db}}), oncelog.ErrCorrupt)
+	require.NoError(t, db.Set(reclaim.ShrunkKey(), make([]byte, 15), pebble.NoSync))
+	r := reclaim.New(reclaim.Config{DB: &livedb.DB{DB: db}, Spans: new(reclaim.Spans)}, 0)
+	require.ErrorIs(t, r.Inspect(nil).MergeShrunk(t.Context()), oncelog.ErrCorrupt)
 	require.NoError(t, db.Close())
 }
 
@@ -461,11 +463,11 @@ func TestMergingShrunkBlocksCanBeStopped(t *testing.T) {
 	const spans = 5
 	writeSpans(t, s, spans)
 	writeSpans(t, s, spans)
-	all := binary.BigEndian.AppendUint64(make([]byte, 8), spans*tableIDs)
-	require.NoError(t, s.gen.db.Set(shrunkKey(), all, pebble.NoSync))
-	require.ErrorIs(t, s.mergeShrunk(endAfterChecks(t, 2), s.gen), context.Canceled)
+	all := binary.BigEndian.AppendUint64(make([]byte, 8), spans*reclaim.SpanIDs)
+	require.NoError(t, s.gen.db.Set(reclaim.ShrunkKey(), all, pebble.NoSync))
+	require.ErrorIs(t, stepsOf(s).MergeShrunk(endAfterChecks(t, 2)), context.Canceled)
 	require.Len(t, tablesOfBlocks(t, s, -1), 2*spans-2)
-	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
+	require.NoError(t, stepsOf(s).MergeShrunk(t.Context()))
 	require.Len(t, tablesOfBlocks(t, s, -1), spans, "the next start merges the rest")
 }
 
@@ -493,23 +495,23 @@ func TestShrunkBlocksAreMergedWithOldVersionsThatMoveDown(t *testing.T) {
 	moveDown := func(id uint64) error { return s.gen.compact(t.Context(), layout.BlockKey(id), layout.BlockKey(id+1)) }
 
 	// With this much in the last level, there is another one between it and L0.
-	set(layout.BlockKey(2*tableIDs), randomText(rand.New(rand.NewPCG(1, 1)), 256<<10))
-	require.NoError(t, moveDown(2*tableIDs))
+	set(layout.BlockKey(2*reclaim.SpanIDs), randomText(rand.New(rand.NewPCG(1, 1)), 256<<10))
+	require.NoError(t, moveDown(2*reclaim.SpanIDs))
 	const shrunk, neighbor = 1, 100
 	set(layout.BlockKey(shrunk), "removed")
 	set(layout.BlockKey(neighbor), "kept")
 	require.NoError(t, s.gen.db.Flush())
 	set(layout.BlockKey(shrunk), "")
-	set(shrunkKey(), string(binary.BigEndian.AppendUint64(make([]byte, 8), shrunk+1)))
+	set(reclaim.ShrunkKey(), string(binary.BigEndian.AppendUint64(make([]byte, 8), shrunk+1)))
 	moveTwice := func() error { return errors.Join(moveDown(neighbor), moveDown(neighbor)) }
 	beforeTable.Store(&moveTwice) // while the new version is flushed
 
-	require.NoError(t, s.mergeShrunk(t.Context(), s.gen))
+	require.NoError(t, stepsOf(s).MergeShrunk(t.Context()))
 	require.Nil(t, beforeTable.Load())
 	levels, err := s.gen.db.SSTables()
 	require.NoError(t, err)
 	keys := pebble.KeyRange{Start: layout.BlockKey(shrunk), End: layout.BlockKey(shrunk + 1)}
-	require.True(t, isMerged(levels, keys, lastSeqNum(levels)), "a table still has the old version")
+	require.True(t, reclaim.IsMerged(levels, keys, reclaim.LastSeqNum(levels)), "a table still has the old version")
 }
 
 func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {
@@ -518,9 +520,9 @@ func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {
 	s.stopBackground()
 	fillRandom(t, s, 3, "a", "b")
 	trim(t, s, "a", Keep{From: 31})
-	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, 1000*tableIDs)
+	_, err := stepsOf(s).ShrinkSome(t.Context(), s.currentHorizon(), 0, 1000*reclaim.SpanIDs)
 	require.NoError(t, err)
-	end, err := getKey(s.gen.db, shrunkKey(), func(v []byte) (uint64, error) { return binary.BigEndian.Uint64(v[8:]), nil })
+	end, err := getKey(s.gen.db, reclaim.ShrunkKey(), func(v []byte) (uint64, error) { return binary.BigEndian.Uint64(v[8:]), nil })
 	require.NoError(t, err)
 	require.EqualValues(t, 31, end)
 }
@@ -567,11 +569,11 @@ func TestAStartOnlyCleansTheIndexesIfThatIsDue(t *testing.T) {
 			// Each index entry that is read costs one check of the context.
 			entriesReadAtStart := func() int {
 				ctx := &stopsWhenIdle{Context: context.WithoutCancel(t.Context())}
-				require.NoError(t, s.keepDeleting(ctx, s.gen))
+				require.NoError(t, s.gen.reclaimer.KeepDeleting(ctx))
 				return ctx.checks
 			}
-			require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
-			require.ErrorIs(t, s.keepDeleting(endAfterChecks(t, 5), s.gen), context.Canceled)
+			require.NoError(t, stepsOf(s).DeleteBlocks(t.Context(), s.currentHorizon()))
+			require.ErrorIs(t, s.gen.reclaimer.KeepDeleting(endAfterChecks(t, 5)), context.Canceled)
 			require.Greater(t, entriesReadAtStart(), 2*blocks, "the first cleaning was interrupted")
 			require.Less(t, entriesReadAtStart(), 10)
 			requireVerified(t, s)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Rows are sorted by their group first, so the expired ones are spread over all of a meter's keys. Only the leader
@@ -135,7 +136,7 @@ func (s *Store) FindExpiredRows(
 
 	all := rowRange(meter.PrefixOf(m.Number))
 	bounds := &pebble.IterOptions{LowerBound: all.Start, UpperBound: all.End}
-	next, err = iterate(gen.db, bounds, func(it *pebble.Iterator) ([]byte, error) {
+	next, err = view.Iterate(gen.db, bounds, func(it *pebble.Iterator) ([]byte, error) {
 		var nextGroup []byte
 		it.SeekGE(from)
 		for visited := 0; it.Valid() && ctx.Err() == nil; visited++ {

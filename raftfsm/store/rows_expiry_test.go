@@ -65,9 +65,9 @@ func TestForgettingPurgesAllRowsOfAMeterWithAHorizon(t *testing.T) {
 	s.stopBackground() // so that the requests stay in the queue
 	purged := func() []pebble.KeyRange {
 		play(t, s, changing(MeterChange{Forget: acme}))
-		p := s.newPurge(s.gen, s.currentHorizon())
-		require.NoError(t, p.readQueue(s.Applied().Index, 0))
-		return p.rows
+		p := stepsOf(s)
+		require.NoError(t, p.ReadQueue(s.Applied().Index, 0))
+		return *p.Rows
 	}
 	play(t, s, changing(MeterChange{Create: newMinuteMeter(t)}))
 	require.Equal(t, groupRanges(acme), purged())

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // rowFilter recognizes most new rows of meters without reading a table. Its size is fixed, so it recognizes
@@ -105,7 +106,7 @@ func (f *rowFilter) fill(ctx context.Context, db pebble.Reader) (err error) {
 // its own iterator, because a waiting one would keep old tables, and so hold up purges.
 func (f *rowFilter) fillSome(db pebble.Reader, from []byte) (next []byte, err error) {
 	rest := &pebble.IterOptions{LowerBound: from, UpperBound: layout.KeyAfter(kindRow)}
-	return iterate(db, rest, func(it *pebble.Iterator) ([]byte, error) {
+	return view.Iterate(db, rest, func(it *pebble.Iterator) ([]byte, error) {
 		rows := 0
 		for ok := it.First(); ok; ok = it.NextPrefix() {
 			if rows == fillRows {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // maxRowRanges limits how many ranges of keys a read seeks. Beyond that, it reads fewer and larger ones.
@@ -57,7 +58,7 @@ func (s *Store) ReadRowsWithin(
 	defer s.drop(gen)
 
 	// One iterator sees one commit, even if its bounds change.
-	_, err = iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err = view.Iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (none struct{}, err error) {
 		applied, err := readAppliedState(it)
 		if err != nil {
 			return none, err
@@ -120,7 +121,7 @@ func (s *Store) RowCovers(m *meter.Meter, group eval.Group, window int64, id uin
 	}
 	defer s.drop(gen)
 
-	return iterate(gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (bool, error) {
+	return view.Iterate(gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (bool, error) {
 		value, err := valueIf(it.SeekPrefixGE(meter.AppendKey([]byte{kindRow}, m.Number, group, window)), it)
 		if value == nil || !m.Statements {
 			return value != nil, err
@@ -162,7 +163,7 @@ func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows
 	}
 	defer s.drop(gen)
 
-	hash, err = iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
+	hash, err = view.Iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
 		counts, _, err := readCounts(it, number)
 		if err != nil {
 			return 0, err
@@ -191,7 +192,7 @@ func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row 
 
 	keys := prefixRange(kindHeld, meter.PrefixOf(number))
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
-	_, err = iterate(gen.db, bounds, func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err = view.Iterate(gen.db, bounds, func(it *pebble.Iterator) (none struct{}, err error) {
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.NextPrefix() {
 			visit(it.Key()[1:])
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
@@ -35,7 +36,7 @@ func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
 		selection, err := m.Plan.Select(&oncelog.MeterQuery{Since: hour(first), Until: hour(first + 2)})
 		require.NoError(t, err)
 		rows := 0
-		stats, err := iterate(s.gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
+		stats, err := view.Iterate(s.gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
 			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, eval.Group, meter.Row) error {
 				rows++
 				return nil

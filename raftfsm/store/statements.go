@@ -70,7 +70,7 @@ func (s *Store) ReadMonth(
 	}
 	defer s.drop(gen)
 
-	return iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (meter.Progress, error) {
+	return view.Iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (meter.Progress, error) {
 		applied, err := readAppliedState(it)
 		if err != nil {
 			return meter.Progress{}, err

@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -29,13 +30,13 @@ type summary struct {
 	allowed *view.AllowedTopics
 	// horizon describes what is removed or erased. It's never nil.
 	horizon *view.Horizon
-	queue   purgeQueue
+	queue   reclaim.Queue
 	// retried is what [Store.Retried] returns.
 	retried uint64
 	// floor is the id of the first event in a block, or 0 if there are no blocks. It's set when the
 	// database is opened.
 	floor uint64
-	// swept is the value of sweptKey. It's set when the database is opened.
+	// swept is the value of [reclaim.SweptKey]. It's set when the database is opened.
 	swept uint64
 	// others is the sum of the hashes of everything except the events: of each entry of the state
 	// machine's metadata, of what retention has removed from each topic, and of its eras.
@@ -49,11 +50,11 @@ type summary struct {
 
 // loadSummary reads the summary of a database and checks that its parts are consistent.
 func loadSummary(db pebble.Reader) (summary, error) {
-	sum, err := iterate(db, &pebble.IterOptions{}, readSummary)
+	sum, err := view.Iterate(db, &pebble.IterOptions{}, readSummary)
 	if err != nil {
 		return summary{}, err
 	}
-	sum.swept, err = readNumber(db, sweptKey())
+	sum.swept, err = view.ReadNumber(db, reclaim.SweptKey())
 	return sum, err
 }
 
@@ -106,7 +107,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err != nil {
 		return summary{}, err
 	}
-	sum.queue, err = readPurgeQueue(it)
+	sum.queue, err = reclaim.ReadQueue(it)
 	if err != nil {
 		return summary{}, err
 	}
@@ -128,7 +129,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err != nil {
 		return sum, err
 	}
-	// This holds even if retention has removed every event, because deleteBlocks keeps the blocks from the
+	// This holds even if retention has removed every event, because package reclaim keeps the blocks from the
 	// last anchor on.
 	if last != applied.Unique {
 		return sum, fmt.Errorf("%w: the last block ends at event %d, the applied state at %d",

@@ -1,6 +1,10 @@
 package store
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
 
 // The node sweeps the store and cuts its Raft log in daily rounds. The store only keeps the time of the next one.
 
@@ -11,7 +15,7 @@ func (s *Store) NextRound() (time.Duration, error) {
 		return 0, err
 	}
 	defer s.genMu.RUnlock()
-	at, err := readNumber(gen.db, nextRoundKey())
+	at, err := view.ReadNumber(gen.db, nextRoundKey())
 	return time.Duration(at) * time.Millisecond, err
 }
 
@@ -26,7 +30,7 @@ func (s *Store) SetNextRound(at time.Duration) error {
 		return err
 	}
 	write := func() (none struct{}, err error) {
-		return none, gen.writeNumber(nextRoundKey(), uint64(at.Milliseconds()))
+		return none, gen.db.SetNumber(nextRoundKey(), uint64(at.Milliseconds()))
 	}
 	if _, err := awaitIn(s, gen, write); err != nil {
 		return err

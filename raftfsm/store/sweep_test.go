@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 )
 
 func requireSweep(t *testing.T, s *Store) {
@@ -113,32 +114,32 @@ func TestASweepOnlyVisitsTheBlocksAfterItsMarks(t *testing.T) {
 	s.stopBackground()
 	trim(t, s, "b", Keep{From: 51})
 	trim(t, s, "c", Keep{From: 11})
-	w := sweep{s.newPurge(s.gen, s.currentHorizon())}
-	marks, err := w.readMarks()
+	w := stepsOf(s)
+	marks, err := w.ReadMarks()
 	require.NoError(t, err)
-	_, err = w.findBlocks(marks, 0)
+	_, err = w.FindBlocks(marks, 0)
 	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 31, 41}, w.ids)
+	require.Equal(t, []uint64{1, 31, 41}, *w.IDs)
 }
 
 func TestTheWindowsOfASweepLeaveOutNoBlock(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	s.stopBackground()
-	blocks := []uint64{1, sweepWindow - 1, sweepWindow, sweepWindow + 1, 2 * sweepWindow, 1000 * sweepWindow}
+	blocks := []uint64{1, reclaim.SweepWindow - 1, reclaim.SweepWindow, reclaim.SweepWindow + 1, 2 * reclaim.SweepWindow, 1000 * reclaim.SweepWindow}
 	for i, block := range blocks {
 		require.NoError(t, s.gen.db.Set(layout.TopicKey(uint32(i%2), block), nil, pebble.NoSync))
 	}
 	h := *s.currentHorizon()
-	h.Last = 1000 * sweepWindow
+	h.Last = 1000 * reclaim.SweepWindow
 	h.Removed = []uint64{h.Last, h.Last}
-	w := sweep{s.newPurge(s.gen, &h)}
+	w := s.gen.reclaimer.Inspect(&h)
 	var windows [][]uint64
 	for from := uint64(0); from <= h.Last; {
 		var err error
-		from, err = w.findBlocks([]uint64{0, 0}, from)
+		from, err = w.FindBlocks([]uint64{0, 0}, from)
 		require.NoError(t, err)
-		windows = append(windows, slices.Clone(w.ids))
+		windows = append(windows, slices.Clone(*w.IDs))
 	}
 	require.Equal(t, [][]uint64{blocks[:2], blocks[2:4], blocks[4:5], blocks[5:]}, windows)
 }
@@ -151,10 +152,10 @@ func TestTheFirstSweepFindsTheOldVersionsOfShrunkBlocks(t *testing.T) {
 	s.stopBackground()
 	all := fillRandom(t, s, 10, "a", "b")
 	trim(t, s, "b", Keep{From: 51})
-	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, 101)
+	_, err := stepsOf(s).ShrinkSome(t.Context(), s.currentHorizon(), 0, 101)
 	require.NoError(t, err)
-	require.NoError(t, s.gen.db.Delete(shrunkKey(), pebble.NoSync))
-	require.NoError(t, s.gen.writeNumber(cleanedKey(), s.currentHorizon().RemovedBytes))
+	require.NoError(t, s.gen.db.Delete(reclaim.ShrunkKey(), pebble.NoSync))
+	require.NoError(t, s.gen.db.SetNumber(reclaim.CleanedKey(), s.currentHorizon().RemovedBytes))
 	s.startBackground()
 	require.NotEmpty(t, removedInFiles(t, s, fs, all))
 	requireSweep(t, s)
@@ -186,7 +187,7 @@ func TestASweepContinuesAfterItsCallerHasLeft(t *testing.T) {
 	cancel()
 	removed, err := s.Sweep(ctx)
 	require.ErrorIs(t, err, context.Canceled)
-	require.Eventually(t, func() bool { return s.gen.swept.Load() == removed }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return stepsOf(s).Swept.Load() == removed }, time.Minute, time.Millisecond)
 }
 
 func TestAnErasureDoesNotWaitForTheEndOfASweep(t *testing.T) {
@@ -196,8 +197,9 @@ func TestAnErasureDoesNotWaitForTheEndOfASweep(t *testing.T) {
 	fillRandom(t, s, 10, "a", "b")
 	trim(t, s, "b", Keep{From: 11})
 	index := erase(t, s, false, 99)
-	s.gen.sweepGoal.Store(s.RemovedEvents())
-	require.NoError(t, s.sweep(t.Context(), s.gen))
+	_, err := s.requestSweep(s.RemovedEvents())
+	require.NoError(t, err)
+	require.NoError(t, stepsOf(s).SweepIfDue(t.Context()))
 	require.Equal(t, index, s.Purged())
 	requireVerified(t, s)
 }
@@ -209,8 +211,8 @@ func TestASlowSweepRestsUnlessOtherWorkIsWaiting(t *testing.T) {
 		interrupt func(*testing.T, *Store)
 		took      time.Duration
 	}{
-		"nothing waits":   {func(*testing.T, *Store) {}, step + restFactor*step},
-		"a small trim":    {func(t *testing.T, s *Store) { trim(t, s, "b", Keep{From: 21}) }, step + restFactor*step},
+		"nothing waits":   {func(*testing.T, *Store) {}, step + reclaim.RestFactor*step},
+		"a small trim":    {func(t *testing.T, s *Store) { trim(t, s, "b", Keep{From: 21}) }, step + reclaim.RestFactor*step},
 		"a large trim":    {func(t *testing.T, s *Store) { trim(t, s, "a", Keep{From: 201}) }, 2 * step},
 		"an erasure":      {func(t *testing.T, s *Store) { erase(t, s, false, 399) }, 2 * step},
 		"an urgent sweep": {requireSweep, 2 * step},
@@ -235,7 +237,7 @@ func TestASlowSweepRestsUnlessOtherWorkIsWaiting(t *testing.T) {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 
 				c.interrupt(t, s)
-				require.Eventually(t, func() bool { return s.gen.swept.Load() >= removed }, time.Minute, time.Millisecond)
+				require.Eventually(t, func() bool { return stepsOf(s).Swept.Load() >= removed }, time.Minute, time.Millisecond)
 				require.WithinDuration(t, begun.Add(c.took), time.Now(), step*3/4)
 			})
 		})

@@ -149,7 +149,7 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 	require.Len(t, trims, 1)
 	apply(t, s, s.Applied().Index+1, entry{trims: trims})
 	rewrite := func(s *Store) {
-		_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, s.LastID()+1)
+		_, err := stepsOf(s).ShrinkSome(t.Context(), s.currentHorizon(), 0, s.LastID()+1)
 		require.NoError(t, err)
 		require.Equal(t, 1, shrunkBlocks(t, s))
 	}
@@ -197,7 +197,7 @@ func TestRewritesWaitForLongSearches(t *testing.T) {
 	require.NoError(t, s.rewrites.AwaitTurn(t.Context()))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := s.shrinkSome(ctx, s.gen, s.currentHorizon(), 0, 1)
+	_, err := stepsOf(s).ShrinkSome(ctx, s.currentHorizon(), 0, 1)
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, 1, s.rewrites.TurnsTaken(), "it has given the other place back")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -86,7 +87,7 @@ func verifyFiles(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB, all 
 // sender's disk.
 //
 // db must not change in the meantime, so a live store needs a checkpoint. A Pebble snapshot isn't enough,
-// because deleteBlocks uses Excise, which also removes keys from open snapshots.
+// because package reclaim uses Excise, which also removes keys from open snapshots.
 //
 // If all is set, verifyContent also computes the hashes of the payloads and the sums of the holds again.
 // All nodes would share an error in these, so it must not make every snapshot and backup unusable.
@@ -135,7 +136,7 @@ func newAudit(db pebble.Reader, sum *summary, all bool) *audit {
 }
 
 func (a *audit) run(ctx context.Context) error {
-	_, err := iterate(a.db, layout.KeysOf(kindMeta), func(anchors *pebble.Iterator) (none struct{}, err error) {
+	_, err := view.Iterate(a.db, layout.KeysOf(kindMeta), func(anchors *pebble.Iterator) (none struct{}, err error) {
 		a.anchorIter = anchors
 		if err := a.begin(); err != nil {
 			return none, err
@@ -188,7 +189,7 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 		return a.addKey(key, value)
 	case kindTime:
 		e, err := layout.ParseTimeEntry(key, value)
-		if e.First >= a.sum.floor { // otherwise cleanIndexes still has to delete it
+		if e.First >= a.sum.floor { // otherwise package reclaim still has to delete it
 			a.timed++
 			a.indexes.found(e.First, key, value)
 		}
@@ -207,7 +208,7 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 	case kindErased: // loadSummary has read it
 		return nil
 	case kindPurge:
-		_, _, err := parsePurgeKey(key)
+		_, _, err := reclaim.ParseQueueKey(key)
 		return err
 	case kindRow, kindAllowance, kindSpan, kindMonth:
 		return a.meters.addRow(key, value)
@@ -221,7 +222,7 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 		if len(key) < 2 || key[1] != metaAnchor {
 			return nil
 		}
-		first, err := parseAnchorKey(key)
+		first, err := layout.ParseAnchorKey(key)
 		if first >= a.sum.floor {
 			a.anchors++
 		}
@@ -324,7 +325,7 @@ func (a *audit) checkErased(id uint64, topic uint32, r layout.Record) error {
 		return fmt.Errorf("%w: event %d is overwritten, but wasn't erased", oncelog.ErrCorrupt, id)
 	// IsBlank only looks at one byte, and the digest doesn't cover a rewritten block's content. An erased
 	// event may stay readable while its purge is in the queue.
-	case r.IsBlank() && !slices.Equal(r, r.Blank()), !r.IsBlank() && erased && a.sum.queue.isEmpty():
+	case r.IsBlank() && !slices.Equal(r, r.Blank()), !r.IsBlank() && erased && a.sum.queue.IsEmpty():
 		return fmt.Errorf("%w: event %d was purged, but isn't overwritten", oncelog.ErrCorrupt, id)
 	}
 	return nil
@@ -352,7 +353,7 @@ func (a *audit) checkAnchor(first uint64) error {
 
 // readAnchor returns the anchor of the block that begins with first.
 func (a *audit) readAnchor(first uint64) (layout.Chain, error) {
-	key := anchorKey(first)
+	key := layout.AnchorKey(first)
 	if !a.anchorIter.SeekGE(key) || !bytes.Equal(a.anchorIter.Key(), key) {
 		return layout.Chain{}, fmt.Errorf("anchor before event %d: %w: it is missing", first, oncelog.ErrCorrupt)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -150,7 +151,7 @@ func (x *indexAudit) compare(ctx context.Context) error {
 // lookUpRange calls lookUpBlock for the blocks with the ids from from up to end.
 func (x *indexAudit) lookUpRange(ctx context.Context, from, end uint64) error {
 	blocks := &pebble.IterOptions{LowerBound: layout.BlockKey(0), UpperBound: layout.BlockKey(end)}
-	_, err := iterate(x.db, blocks, func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err := view.Iterate(x.db, blocks, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The range may begin within a block, or before the first one.
 		ok := it.SeekLT(layout.BlockKey(from + 1))
 		if !ok && it.Error() == nil {

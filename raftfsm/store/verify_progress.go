@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 type progressKey struct{}
@@ -40,7 +41,7 @@ func onShare(ctx context.Context, db *pebble.DB, report func(share float64)) con
 	var blocks, others, read float64
 	var ofBlocks []pebble.SSTableInfo
 	for _, t := range slices.Concat(levels...) {
-		if hasOnlyBlocks(&t) {
+		if view.HasOnlyBlocks(&t) {
 			blocks += float64(t.Size)
 			ofBlocks = append(ofBlocks, t)
 		} else {
@@ -78,7 +79,7 @@ func visitEntries(
 	ctx context.Context, db pebble.Reader, o *pebble.IterOptions,
 	progress func() (step string, done, total uint64), visit func(key, value []byte) error,
 ) error {
-	_, err := iterate(db, o, func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err := view.Iterate(db, o, func(it *pebble.Iterator) (none struct{}, err error) {
 		unreported := progressBytes
 		for ok := it.First(); ok; ok = it.Next() {
 			if unreported >= progressBytes {

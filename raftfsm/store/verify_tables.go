@@ -43,10 +43,6 @@ func verifyTables(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB) err
 	return nil
 }
 
-func hasOnlyBlocks(t *pebble.SSTableInfo) bool {
-	return t.Smallest.UserKey[0] == kindBlock && t.Largest.UserKey[0] == kindBlock
-}
-
 // openTableToVerify opens a table that will be read from its start to its end.
 func openTableToVerify(ctx context.Context, fs vfs.FS, path string) (*sstable.Reader, error) {
 	file, err := fs.Open(path)
@@ -101,7 +97,7 @@ func (a *tableAudit) run(ctx context.Context, fs vfs.FS, path string) (err error
 	}
 	// The tables of blocks are most of the store, and their readers notice a gap in the ids. For them, it's enough
 	// that the parts that no scan reads have matched their checksums.
-	if hasOnlyBlocks(&a.info) {
+	if view.HasOnlyBlocks(&a.info) {
 		return nil
 	}
 	if a.scan, err = a.newIter(ctx, &a.scanned); err != nil {

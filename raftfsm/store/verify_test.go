@@ -90,7 +90,7 @@ func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 			at := layout.Record(AppendRecord(nil, one)).Instant()
 			return db.Delete(layout.TimeKey(0, at, 1), pebble.NoSync)
 		},
-		"an anchor of no block": func(db *pebble.DB) error { return db.Set(anchorKey(1), make([]byte, 32), pebble.NoSync) },
+		"an anchor of no block": func(db *pebble.DB) error { return db.Set(layout.AnchorKey(1), make([]byte, 32), pebble.NoSync) },
 		"a missing topic":       func(db *pebble.DB) error { return db.Delete(topicMetaKey(0), pebble.NoSync) },
 		"a renamed topic": func(db *pebble.DB) error {
 			renamed := layout.Topic{Name: "c", Count: 1, Last: 1}
@@ -270,7 +270,7 @@ func TestAnchorsSayWhereTheDamageIs(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, fmt.Sprintf("events %d to %d do not have the digest", anchorInterval, 2*anchorInterval-1))
 
-	require.NoError(t, s.gen.db.Delete(anchorKey(anchorInterval), pebble.NoSync))
+	require.NoError(t, s.gen.db.Delete(layout.AnchorKey(anchorInterval), pebble.NoSync))
 	_, err = verifyDatabase(s.gen.db, false)
 	require.ErrorContains(t, err, fmt.Sprintf("anchor before event %d: corrupt data: it is missing", anchorInterval))
 }

@@ -4,6 +4,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
 )
@@ -50,4 +53,43 @@ func (c *Chain) Add(h hash.Hash, b *Block, value []byte) error {
 	}
 	*c = r.After
 	return nil
+}
+
+// ChainBefore computes the chain before the block that begins with first, from the last anchor or run. It changes the
+// iterator's bounds. One iterator must read both anchors and blocks, because a run can replace them at any time.
+func ChainBefore(it *pebble.Iterator, first uint64) (c Chain, err error) {
+	// The first blocks have no anchor, and their chain starts at zero.
+	var from uint64
+	it.SetBounds(AnchorKey(0), AnchorKey(first+1))
+	if it.Last() {
+		if from, err = ParseAnchorKey(it.Key()); err != nil {
+			return c, err
+		}
+		copy(c[:], it.Value())
+	}
+	if err := it.Error(); err != nil || from == first {
+		return c, err
+	}
+	type link struct {
+		first   uint64
+		written [sha256.Size]byte
+	}
+	var links []link
+	h := sha256.New()
+	it.SetBounds(BlockKey(from), BlockKey(first))
+	for ok := it.Last(); ok; ok = it.Prev() {
+		b, err := CurrentBlock(it)
+		if err != nil {
+			return c, err
+		}
+		if b.IsRun() {
+			c = b.Run().After
+			break
+		}
+		links = append(links, link{b.First, b.WrittenHash(h, it.Value())})
+	}
+	for _, l := range slices.Backward(links) {
+		c.Extend(h, BlockKey(l.first), l.written)
+	}
+	return c, nil
 }

@@ -16,7 +16,13 @@ const (
 	KindTopic = 't'
 )
 
-// The lengths of their keys and values.
+// The keys of metadata begin with KindMeta. In the key of an anchor, MetaAnchor follows.
+const (
+	KindMeta   = 'm'
+	MetaAnchor = 'a'
+)
+
+// The lengths of keys and values.
 const (
 	BlockKeyLen   = 1 + 8
 	TopicKeyLen   = 1 + 4 + 8
@@ -36,6 +42,19 @@ func ParseBlockKey(key []byte) (first uint64, err error) {
 		return 0, fmt.Errorf("%w: key %x of a block", oncelog.ErrCorrupt, key)
 	}
 	return binary.BigEndian.Uint64(key[1:]), nil
+}
+
+// AnchorKey returns the key of the [Chain] before the block that begins with the id first.
+func AnchorKey(first uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{KindMeta, MetaAnchor}, first)
+}
+
+// ParseAnchorKey is the inverse of [AnchorKey].
+func ParseAnchorKey(key []byte) (first uint64, err error) {
+	if len(key) != 1+1+8 || key[0] != KindMeta || key[1] != MetaAnchor {
+		return 0, fmt.Errorf("%w: key %x of an anchor", oncelog.ErrCorrupt, key)
+	}
+	return binary.BigEndian.Uint64(key[2:]), nil
 }
 
 // PutTopicKey writes the result of [TopicKey] into dst.

@@ -16,6 +16,7 @@ package livedb
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"sync"
@@ -60,6 +61,11 @@ func (db *DB) Apply(batch *pebble.Batch, o *pebble.WriteOptions) error {
 // Set is [pebble.DB.Set].
 func (db *DB) Set(key, value []byte, o *pebble.WriteOptions) error {
 	return db.write(func() error { return db.DB.Set(key, value, o) })
+}
+
+// SetNumber sets a key to a u64, without a sync.
+func (db *DB) SetNumber(key []byte, n uint64) error {
+	return db.Set(key, binary.BigEndian.AppendUint64(nil, n), pebble.NoSync)
 }
 
 // Delete is [pebble.DB.Delete].

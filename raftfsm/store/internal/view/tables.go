@@ -170,3 +170,8 @@ func (r *TableReader) closeTable() {
 	r.it = nil
 	r.last = 0
 }
+
+// HasOnlyBlocks reports whether all keys of a table belong to blocks.
+func HasOnlyBlocks(t *pebble.SSTableInfo) bool {
+	return t.Smallest.UserKey[0] == layout.KindBlock && t.Largest.UserKey[0] == layout.KindBlock
+}

@@ -1,4 +1,4 @@
-package store
+package reclaim
 
 import (
 	"context"
@@ -25,78 +25,44 @@ const (
 	// After each step, a sweep rests restFactor times as long as the step took. All nodes sweep at the same time, and
 	// their compactions would otherwise take much of the publishers' CPU time.
 	restFactor = 3
-	// maxRest limits a rest, because a step may have spent hours waiting for room.
+	// maxRest limits a rest, because a step may have spent hours waiting for disk space.
 	maxRest = 5 * time.Second
 )
 
-// Sweep purges the store's files of all events that retention has removed so far, and returns their number.
-// Checkpoints that already exist keep their files. If ctx ends, the sweep continues in the background. On a nearly full
-// disk, no sweep begins, and the error is an [oncelog.ErrDiskFull].
-func (s *Store) Sweep(ctx context.Context) (removed uint64, err error) {
-	s.urgentSweeps.Add(1)
-	defer s.urgentSweeps.Add(-1)
-	return s.SweepSlowly(ctx)
-}
-
-// SweepSlowly is like [Store.Sweep], but the sweep rests between its steps, unless other work is waiting for it.
-func (s *Store) SweepSlowly(ctx context.Context) (removed uint64, err error) {
-	removed = s.RemovedEvents()
-	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
-		// The request is repeated, because a snapshot may have replaced the generation that had it.
-		isSwept, err := s.requestSweep(removed)
-		if isSwept || err != nil {
-			return removed, err
-		}
-		select {
-		case <-time.After(pause):
-		case <-s.failed:
-			return removed, s.failure
-		case <-ctx.Done():
-			return removed, context.Cause(ctx)
-		}
-	}
-}
-
-// requestSweep asks the live generation to sweep a number of removed events, unless it already has.
-func (s *Store) requestSweep(removed uint64) (isSwept bool, err error) {
-	gen, err := s.borrow()
-	if err != nil {
-		return false, err
-	}
-	defer s.genMu.RUnlock()
-	if gen.swept.Load() >= removed {
+// RequestSweep asks for a sweep of a number of removed events, unless they are already swept. On a nearly full disk,
+// the error is an [oncelog.ErrDiskFull].
+func (r *Reclaimer) RequestSweep(removed uint64) (isSwept bool, err error) {
+	if r.swept.Load() >= removed {
 		return true, nil
 	}
-	if gen.sweepGoal.Load() >= removed {
+	if r.sweepGoal.Load() >= removed {
 		return false, nil
 	}
-	if err := s.checkRoomToSweep(); err != nil {
+	if err := r.checkSpaceToSweep(); err != nil {
 		return false, err
 	}
 	// If a concurrent call overwrites the goal with a lower one, the next call raises it again.
-	gen.sweepGoal.Store(removed)
-	gen.prune()
+	r.sweepGoal.Store(removed)
+	r.Wake()
 	return false, nil
 }
 
-// Swept returns how many removed events were swept before the checkpoint was created. See [Store.Sweep].
-func (c *Checkpoint) Swept() uint64 { return c.swept }
-
-// sweep does what [Store.Sweep] has asked for, if anything. Like purge, it runs on the goroutine of deleteRemoved.
+// sweepIfDue does what [Reclaimer.RequestSweep] has asked for, if anything. Like purgeQueued, it runs on the goroutine
+// of KeepDeleting.
 //
 //nolint:forbidigo // the clock only decides how long this node rests
-func (s *Store) sweep(ctx context.Context, gen *generation) error {
-	if gen.swept.Load() >= gen.sweepGoal.Load() {
+func (r *Reclaimer) sweepIfDue(ctx context.Context) error {
+	if r.swept.Load() >= r.sweepGoal.Load() {
 		return nil
 	}
-	w := sweep{s.newPurge(gen, s.currentHorizon())}
+	w := sweep{r.newPurge(r.State().Horizon)}
 	begun := time.Now()
 	w.afterPart = func(ctx context.Context, _ uint64) error {
 		if err := w.rest(ctx, min(restFactor*time.Since(begun), maxRest)); err != nil {
 			return err
 		}
 		// A sweep can take long, and someone may be waiting for an erasure.
-		err := s.purge(ctx, gen)
+		err := r.purgeQueued(ctx)
 		begun = time.Now()
 		return err
 	}
@@ -109,13 +75,13 @@ type sweep struct{ *purge }
 
 // rest waits for a duration, or until the sweep delays other work.
 func (w sweep) rest(ctx context.Context, d time.Duration) error {
-	cleaned, err := readNumber(w.gen.db, cleanedKey())
+	cleaned, err := view.ReadNumber(w.DB, CleanedKey())
 	if err != nil {
 		return err
 	}
-	for end := time.After(d); !w.store.isSweepInTheWay(cleaned); {
+	for end := time.After(d); !w.isSweepInTheWay(cleaned); {
 		select {
-		case <-time.After(purgePoll):
+		case <-time.After(Poll):
 		case <-end:
 			return nil
 		case <-ctx.Done():
@@ -125,18 +91,17 @@ func (w sweep) rest(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// isSweepInTheWay reports whether a call of [Store.Sweep], an erasure or [Store.clean] is waiting for the running sweep.
-func (s *Store) isSweepInTheWay(cleaned uint64) bool {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	return s.urgentSweeps.Load() > 0 || !s.queue.isEmpty() || isWorthCleaning(s.horizon, cleaned)
+// isSweepInTheWay reports whether an urgent sweep, an erasure or [Reclaimer.clean] is waiting for the running sweep.
+func (r *Reclaimer) isSweepInTheWay(cleaned uint64) bool {
+	now := r.State()
+	return r.Waits.UrgentSweeps.Load() > 0 || !now.Queue.IsEmpty() || isWorthCleaning(now.Horizon, cleaned)
 }
 
 // blankRemoved overwrites the records between the marks and the horizon.
 func (w sweep) blankRemoved(ctx context.Context) error {
 	// The first sweep examines every block. Earlier versions may have left the old version of a shrunk block in a
 	// table, and the topic index no longer leads there.
-	if w.gen.swept.Load() == 0 {
+	if w.swept.Load() == 0 {
 		w.expired = w.horizon.Last
 		return w.blankBlocks(ctx)
 	}
@@ -145,7 +110,7 @@ func (w sweep) blankRemoved(ctx context.Context) error {
 		return err
 	}
 	// A window covers all topics, so that a table is rewritten once, and not once for each of its topics.
-	for from := w.gen.blocks.Floor(); from <= w.horizon.Last; {
+	for from := w.Blocks.Floor(); from <= w.horizon.Last; {
 		if from, err = w.findBlocks(marks, from); err != nil {
 			return err
 		}
@@ -163,7 +128,7 @@ func (w sweep) readMarks() (marks []uint64, err error) {
 		if removed == 0 {
 			continue
 		}
-		if marks[topic], err = readNumber(w.gen.db, markKey(uint32(topic))); err != nil {
+		if marks[topic], err = view.ReadNumber(w.DB, markKey(uint32(topic))); err != nil {
 			return nil, err
 		}
 	}
@@ -174,7 +139,7 @@ func (w sweep) readMarks() (marks []uint64, err error) {
 // such block, or math.MaxUint64.
 func (w sweep) findBlocks(marks []uint64, from uint64) (next uint64, err error) {
 	w.ids = w.ids[:0]
-	return iterate(w.gen.db, layout.KeysOf(kindTopic), func(it *pebble.Iterator) (uint64, error) {
+	return view.Iterate(w.DB, layout.KeysOf(layout.KindTopic), func(it *pebble.Iterator) (uint64, error) {
 		next := uint64(math.MaxUint64)
 		for topic, mark := range marks {
 			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
@@ -205,19 +170,19 @@ func (w sweep) findBlocks(marks []uint64, from uint64) (next uint64, err error) 
 
 // saveMarks durably moves the marks to the sweep's horizon.
 func (w sweep) saveMarks(context.Context) error {
-	if err := w.gen.writeMarks(w.horizon); err != nil {
+	if err := w.writeMarks(w.horizon); err != nil {
 		return err
 	}
 	// A checkpoint only flushes for commits, so it would lack marks that are still in a memtable.
-	if err := w.store.flushAll(w.gen); err != nil {
+	if err := w.Flush(); err != nil {
 		return err
 	}
-	w.gen.swept.Store(w.horizon.RemovedEvents)
+	w.swept.Store(w.horizon.RemovedEvents)
 	return nil
 }
 
-func (g *generation) writeMarks(h *view.Horizon) error {
-	b := g.db.NewBatch()
+func (r *Reclaimer) writeMarks(h *view.Horizon) error {
+	b := r.DB.NewBatch()
 	defer func() { _ = b.Close() }()
 	for topic, removed := range h.Removed {
 		if removed == 0 {
@@ -227,8 +192,8 @@ func (g *generation) writeMarks(h *view.Horizon) error {
 			return err
 		}
 	}
-	if err := b.Set(sweptKey(), binary.BigEndian.AppendUint64(nil, h.RemovedEvents), nil); err != nil {
+	if err := b.Set(SweptKey(), binary.BigEndian.AppendUint64(nil, h.RemovedEvents), nil); err != nil {
 		return err
 	}
-	return g.db.Apply(b, pebble.NoSync)
+	return r.DB.Apply(b, pebble.NoSync)
 }

@@ -1,21 +1,25 @@
-package store
+package reclaim
 
 import (
 	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// Each span of tableIDs ids has its own tables: see [generation.spanPolicy]. A span within a run has no keys, and so no
+// Each span of SpanIDs ids has its own tables: see [Spans]. A span within a run has no keys, and so no
 // table. But a topic that keeps an event now and then would leave a tiny table in each span. So old spans with little
 // data are joined. Nothing is stored about that, because the bounds of the tables show it.
 
 const (
+	// SpanIDs is the maximum range of event ids in one table of blocks, unless spans are joined. It's a power of two.
+	SpanIDs = 1 << 16
 	// joinedBytes is the size up to which spans are joined. Each change of a joined span rewrites that much.
 	joinedBytes = 1 << 20
 	// joinedTables is how many tables a merge needs to be worth a flush and a compaction.
@@ -24,12 +28,19 @@ const (
 
 // spansOf returns the range of the whole spans that r overlaps.
 func spansOf(r layout.IDRange) layout.IDRange {
-	return layout.IDRange{First: r.First &^ (tableIDs - 1), Last: r.Last | (tableIDs - 1)}
+	return layout.IDRange{First: r.First &^ (SpanIDs - 1), Last: r.Last | (SpanIDs - 1)}
 }
 
-// spanOf returns the span with an id, including the spans that are joined with it.
-func (g *generation) spanOf(id uint64) layout.IDRange {
-	if joined := g.joined.Load(); joined != nil {
+// Spans tells Pebble where the tables of blocks end. The zero value has no joined spans. It's safe for concurrent use.
+type Spans struct {
+	// joined has the spans that [Reclaimer.joinSpans] has chosen, in order.
+	joined atomic.Pointer[[]layout.IDRange]
+}
+
+// At returns the span of a bound among the keys of blocks, including the spans that are joined with it.
+func (s *Spans) At(bound []byte) layout.IDRange {
+	id := idAt(bound)
+	if joined := s.joined.Load(); joined != nil {
 		if found, ok := layout.FindRange(*joined, id); ok {
 			return found
 		}
@@ -60,7 +71,7 @@ func groupTables(tables []pebble.SSTableInfo, before uint64) []tableGroup {
 		if t.Largest.IsExclusiveSentinel() { // the end of a deleted range
 			keys.Last--
 		}
-		if hasOnlyBlocks(&t) && spansOf(keys).Last < before {
+		if view.HasOnlyBlocks(&t) && spansOf(keys).Last < before {
 			groups = append(groups, tableGroup{keys, 1, t.Size})
 		}
 	}
@@ -84,26 +95,26 @@ func joinNeighbors(groups []tableGroup, shouldJoin func(a, b tableGroup) bool) (
 }
 
 // joinSpans decides which spans will share their tables. It returns the groups of their present tables.
-func (s *Store) joinSpans(gen *generation) ([]tableGroup, error) {
-	if !s.UsesEras() {
+func (r *Reclaimer) joinSpans() ([]tableGroup, error) {
+	if !r.State().MayHaveRuns {
 		return nil, nil
 	}
-	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
+	levels, err := r.DB.SSTables(pebble.WithKeyRangeFilter([]byte{layout.KindBlock}, layout.KeyAfter(layout.KindBlock)))
 	if err != nil {
 		return nil, err
 	}
-	groups := groupTables(slices.Concat(levels...), s.currentHorizon().Last)
+	groups := groupTables(slices.Concat(levels...), r.State().Horizon.Last)
 	joined := make([]layout.IDRange, len(groups))
 	for i, g := range groups {
 		joined[i] = spansOf(g.IDRange)
 	}
-	gen.joined.Store(&joined)
+	r.Spans.joined.Store(&joined)
 	return groups, nil
 }
 
 // mergeSmallTables joins spans, and merges their tables.
-func (s *Store) mergeSmallTables(ctx context.Context, gen *generation) error {
-	groups, err := s.joinSpans(gen)
+func (r *Reclaimer) mergeSmallTables(ctx context.Context) error {
+	groups, err := r.joinSpans()
 	if err != nil {
 		return err
 	}
@@ -111,16 +122,16 @@ func (s *Store) mergeSmallTables(ctx context.Context, gen *generation) error {
 		if g.tables < joinedTables || g.bytes > joinedBytes {
 			continue
 		}
-		if err := s.awaitRoom(ctx, gen); err != nil {
+		if err := r.awaitSpaceAndDelete(ctx); err != nil {
 			return err
 		}
 		// Pebble only rewrites the tables of the last level that lie between the keys of a level above.
 		for _, id := range []uint64{g.First, g.Last} {
-			if err := gen.touchBlock(layout.BlockKey(id)); err != nil {
+			if err := r.touchBlock(layout.BlockKey(id)); err != nil {
 				return err
 			}
 		}
-		if err := gen.compact(ctx, layout.BlockKey(g.First), append(layout.BlockKey(g.Last), 0)); err != nil {
+		if err := r.Compact(ctx, layout.BlockKey(g.First), append(layout.BlockKey(g.Last), 0)); err != nil {
 			return err
 		}
 	}
@@ -128,14 +139,14 @@ func (s *Store) mergeSmallTables(ctx context.Context, gen *generation) error {
 }
 
 // touchBlock repeats the last write of an old block's key, so that a compaction has to rewrite its tables. Only the
-// goroutine of deleteRemoved may call it.
-func (g *generation) touchBlock(key []byte) error {
-	value, err := getIfAny(g.db, key)
+// goroutine of KeepDeleting may call it.
+func (r *Reclaimer) touchBlock(key []byte) error {
+	value, err := view.GetIfAny(r.DB, key)
 	if err != nil {
 		return err
 	}
 	if value == nil { // a run has absorbed the block
-		return g.db.Delete(key, pebble.NoSync)
+		return r.DB.Delete(key, pebble.NoSync)
 	}
-	return g.db.Set(key, value, pebble.NoSync)
+	return r.DB.Set(key, value, pebble.NoSync)
 }

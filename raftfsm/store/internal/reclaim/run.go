@@ -1,4 +1,4 @@
-package store
+package reclaim
 
 import (
 	"context"
@@ -25,9 +25,10 @@ const rangeBlocks = 256
 // runWriter gets consecutive blocks, and adds to a batch the runs that replace the emptied ones. A nil runWriter
 // replaces nothing.
 type runWriter struct {
-	gen   *generation
-	batch *pebble.Batch
-	hash  hash.Hash
+	db     pebble.Reader
+	blocks *view.DB
+	batch  *pebble.Batch
+	hash   hash.Hash
 	// next is the first id of the next block, or 0 at the start. chain is the chain before that block.
 	next  uint64
 	chain layout.Chain
@@ -40,21 +41,21 @@ type runWriter struct {
 
 // newRunWriter returns nil while programs that would call a run corrupted can open the store. The commit that raises
 // the version reaches the disk before any later write.
-func (s *Store) newRunWriter(gen *generation, batch *pebble.Batch) *runWriter {
-	if !s.UsesEras() {
+func (r *Reclaimer) newRunWriter(batch *pebble.Batch) *runWriter {
+	if !r.State().MayHaveRuns {
 		return nil
 	}
-	return &runWriter{gen: gen, batch: batch, hash: sha256.New()}
+	return &runWriter{db: r.DB, blocks: r.Blocks, batch: batch, hash: sha256.New()}
 }
 
 // begin prepares for the first block. If a run ends before that block, the writer continues it.
 func (w *runWriter) begin(first uint64) (err error) {
 	w.next = first
-	w.chain, err = iterate(w.gen.db, nil, func(it *pebble.Iterator) (layout.Chain, error) { return chainBefore(it, first) })
-	if err != nil || first <= max(w.gen.blocks.Floor(), 1) {
+	w.chain, err = view.Iterate(w.db, nil, func(it *pebble.Iterator) (layout.Chain, error) { return layout.ChainBefore(it, first) })
+	if err != nil || first <= max(w.blocks.Floor(), 1) {
 		return err
 	}
-	return w.gen.blocks.VisitStored(first-1, func(b *layout.Block) error {
+	return w.blocks.VisitStored(first-1, func(b *layout.Block) error {
 		if b.IsRun() {
 			w.open = b.Run()
 		}
@@ -114,7 +115,7 @@ func (w *runWriter) addNextRun(newest uint64) error {
 	if w == nil || w.open.IDs == 0 || w.next > newest {
 		return nil
 	}
-	return w.gen.blocks.VisitStored(w.next, func(b *layout.Block) error {
+	return w.blocks.VisitStored(w.next, func(b *layout.Block) error {
 		if !b.IsRun() {
 			return nil
 		}
@@ -137,7 +138,7 @@ func (w *runWriter) write() error {
 
 // deleteAbsorbed deletes the absorbed blocks and their anchors.
 func (w *runWriter) deleteAbsorbed() error {
-	for _, key := range []func(uint64) []byte{layout.BlockKey, anchorKey} {
+	for _, key := range []func(uint64) []byte{layout.BlockKey, layout.AnchorKey} {
 		if n := len(w.absorbed); n >= rangeBlocks {
 			if err := w.batch.DeleteRange(key(w.absorbed[0]), key(w.absorbed[n-1]+1), nil); err != nil {
 				return err
@@ -156,24 +157,24 @@ func (w *runWriter) deleteAbsorbed() error {
 
 // replaceEarlierEmptied writes the runs for the blocks that were emptied before the store's version allowed that. No
 // index leads to those blocks, so it reads all blocks up to the last removed event, once in the life of a store.
-func (s *Store) replaceEarlierEmptied(ctx context.Context, gen *generation, h *view.Horizon) error {
-	if !s.UsesEras() {
+func (r *Reclaimer) replaceEarlierEmptied(ctx context.Context, h *view.Horizon) error {
+	if !r.State().MayHaveRuns {
 		return nil
 	}
-	from, err := readNumber(gen.db, emptiedKey())
+	from, err := view.ReadNumber(r.DB, emptiedKey())
 	if err != nil {
 		return err
 	}
-	from = max(from, gen.blocks.Floor())
+	from = max(from, r.Blocks.Floor())
 	for from <= h.Last {
 		// With this horizon, no event counts as removed, so the other blocks stay as they are.
-		if from, err = s.shrinkStep(ctx, gen, new(view.Horizon), from, h.Last+1); err != nil {
+		if from, err = r.shrinkStep(ctx, new(view.Horizon), from, h.Last+1); err != nil {
 			return err
 		}
 		if from > h.Last {
 			from = math.MaxUint64
 		}
-		if err := gen.writeNumber(emptiedKey(), from); err != nil {
+		if err := r.DB.SetNumber(emptiedKey(), from); err != nil {
 			return err
 		}
 	}

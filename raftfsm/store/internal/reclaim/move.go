@@ -1,4 +1,4 @@
-package store
+package reclaim
 
 import (
 	"bytes"
@@ -18,34 +18,25 @@ const (
 	strandedTables = 32
 )
 
-// noteFlush announces the tables of a flush. Pebble holds its mutex during the call, so it must not block.
-func (g *generation) noteFlush() {
-	g.files.NoteChange()
-	select {
-	case g.flushed <- struct{}{}:
-	default:
-	}
-}
-
-// moveFlushedBlocks moves the tables of blocks from L0 to a lower level, at the start and after each flush. No
+// KeepMoving moves the tables of blocks from L0 to a lower level, now and after each signal of a flush. No
 // other table has blocks in such a table's key range, so Pebble moves the file without rewriting it. If the
 // table stayed in L0, Pebble could rewrite it once together with the dedup keys, because it adds a table to a
 // compaction if that doesn't require another table of the level below.
-func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
+func (r *Reclaimer) KeepMoving(ctx context.Context, flushed <-chan struct{}) {
 	for {
-		if err := gen.moveBlocks(ctx); err != nil && ctx.Err() == nil {
-			s.log.Warn("a table of blocks was not moved", "error", err)
+		if err := r.moveBlocks(ctx); err != nil && ctx.Err() == nil {
+			r.Logger.Warn("a table of blocks was not moved", "error", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-gen.flushed:
+		case <-flushed:
 		}
 	}
 }
 
-func (g *generation) moveBlocks(ctx context.Context) error {
-	levels, err := g.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
+func (r *Reclaimer) moveBlocks(ctx context.Context) error {
+	levels, err := r.DB.SSTables(pebble.WithKeyRangeFilter([]byte{layout.KindBlock}, layout.KeyAfter(layout.KindBlock)))
 	if err != nil {
 		return err
 	}
@@ -53,7 +44,7 @@ func (g *generation) moveBlocks(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		if err := g.compact(ctx, keys.Start, keys.End); err != nil {
+		if err := r.Compact(ctx, keys.Start, keys.End); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package store
+package reclaim
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
@@ -32,10 +31,11 @@ const (
 	// purgeIDs limits a purge: once it has this many ids, it leaves further requests to the next
 	// one.
 	purgeIDs = 1 << 20
-	// A purge that waits for Pebble checks again after purgePoll. The pause then grows to maxPurgePoll,
+	// Poll is the first pause in a wait for Pebble or for a sweep. The pause then grows to MaxPoll,
 	// because a check is expensive in a large store.
-	purgePoll    = 20 * time.Millisecond
-	maxPurgePoll = 500 * time.Millisecond
+	Poll = 20 * time.Millisecond
+	// MaxPoll is the longest such pause.
+	MaxPoll = 500 * time.Millisecond
 	// compactionPatience is how long a purge waits for compactions before each flush.
 	compactionPatience = 3 * time.Second
 	// forgetPatience is how long a purge waits for the next entry of a request to forget rows.
@@ -44,23 +44,17 @@ const (
 	maxForgetWait = 30 * time.Second
 )
 
-// expectsMore reports whether a request forgets some rows of a meter. A person's request can take thousands of these,
-// and ends with a note, which has no rows.
-func (e *PurgeRequest) expectsMore() bool { return len(e.Rows) > len(meter.PrefixOf(0)) }
-
 // awaitLastRequest waits while rows are being forgotten, because a purge after each entry would rewrite the same tables
 // again and again. In the meantime, it deletes the blocks that retention removes.
-func (s *Store) awaitLastRequest(ctx context.Context, gen *generation) error {
+func (r *Reclaimer) awaitLastRequest(ctx context.Context) error {
 	overdue := time.After(maxForgetWait)
 	for {
-		s.stateMu.RLock()
-		queue := s.queue
-		s.stateMu.RUnlock()
-		if queue.isEmpty() || !queue.expectsMore {
+		queue := r.State().Queue
+		if queue.IsEmpty() || !queue.expectsMore {
 			return nil
 		}
 		select {
-		case <-gen.trimmed: // each request signals this too
+		case <-r.woken: // each request signals this too
 		case <-overdue:
 			return nil
 		case <-time.After(forgetPatience):
@@ -68,34 +62,29 @@ func (s *Store) awaitLastRequest(ctx context.Context, gen *generation) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
+		if err := r.deleteBlocks(ctx, r.State().Horizon); err != nil {
 			return err
 		}
 	}
 }
 
-// purge completes the purges in the queue. It runs on the goroutine of deleteRemoved, so nothing
+// purgeQueued completes the purges in the queue. It runs on the goroutine of KeepDeleting, so nothing
 // else rewrites or deletes blocks in the meantime.
-func (s *Store) purge(ctx context.Context, gen *generation) error {
-	s.stateMu.RLock()
-	queue, h, newest := s.queue, s.horizon, s.applied.Unique
-	s.stateMu.RUnlock()
-	if queue.isEmpty() {
+func (r *Reclaimer) purgeQueued(ctx context.Context) error {
+	now := r.State()
+	if now.Queue.IsEmpty() {
 		return nil
 	}
-	p := s.newPurge(gen, h)
-	if err := p.readQueue(queue.last, newest); err != nil {
+	p := r.newPurge(now.Horizon)
+	if err := p.readQueue(now.Queue.last, now.LastID); err != nil {
 		return err
 	}
 	err := runSteps(ctx, p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.cleanIndex, p.dequeue)
 	if err != nil {
 		return err
 	}
-	s.stateMu.Lock()
-	defer s.stateMu.Unlock()
-	s.queue.done = p.through
-	s.queue.reached = 0
-	gen.prune() // there may be more requests
+	r.ChangeQueue(func(q *Queue) { q.done, q.reached = p.through, 0 })
+	r.Wake() // there may be more requests
 	return nil
 }
 
@@ -111,8 +100,7 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 
 // purge is a purge in progress.
 type purge struct {
-	store *Store
-	gen   *generation
+	*Reclaimer
 	// listTables takes time for each table of the store, even with a range of keys. Tests count its calls.
 	listTables func(...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error)
 	// horizon includes the purge's requests, which are those up to the log index through.
@@ -127,15 +115,13 @@ type purge struct {
 	afterPart func(ctx context.Context, reached uint64) error
 }
 
-func (s *Store) newPurge(gen *generation, h *view.Horizon) *purge {
-	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h, afterPart: s.showProgress}
+func (r *Reclaimer) newPurge(h *view.Horizon) *purge {
+	return &purge{Reclaimer: r, listTables: r.DB.SSTables, horizon: h, afterPart: r.showProgress}
 }
 
-// showProgress sets what [Store.Purging] returns.
-func (s *Store) showProgress(_ context.Context, reached uint64) error {
-	s.stateMu.Lock()
-	defer s.stateMu.Unlock()
-	s.queue.reached = reached
+// showProgress sets what [Queue.Reached] returns.
+func (r *Reclaimer) showProgress(_ context.Context, reached uint64) error {
+	r.ChangeQueue(func(q *Queue) { q.reached = reached })
 	return nil
 }
 
@@ -144,9 +130,9 @@ func (s *Store) showProgress(_ context.Context, reached uint64) error {
 func (p *purge) readQueue(last, newest uint64) error {
 	queue := &pebble.IterOptions{LowerBound: purgeKey(0, 0), UpperBound: purgeKey(last+1, 0)}
 	var prefixes []string
-	_, err := iterate(p.gen.db, queue, func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err := view.Iterate(p.DB, queue, func(it *pebble.Iterator) (none struct{}, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
-			index, id, err := parsePurgeKey(it.Key())
+			index, id, err := ParseQueueKey(it.Key())
 			switch {
 			// A purge may only stop between two requests, because dequeue deletes each of them as a whole.
 			case err != nil || id == purgeRequest && len(p.ids) >= purgeIDs:
@@ -168,14 +154,14 @@ func (p *purge) readQueue(last, newest uint64) error {
 	// Each request for a meter with a horizon names the whole meter, and under load, each compaction would rewrite it.
 	slices.Sort(prefixes)
 	for _, prefix := range slices.Compact(prefixes) {
-		p.rows = append(p.rows, groupRanges([]byte(prefix))...)
+		p.rows = append(p.rows, p.RowRanges([]byte(prefix))...)
 	}
 	return err
 }
 
 // next returns the first event to examine whose id is at least from, or 0. It skips deleted blocks.
 func (p *purge) next(from uint64) uint64 {
-	from = max(from, p.gen.blocks.Floor(), 1)
+	from = max(from, p.Blocks.Floor(), 1)
 	if from <= p.expired {
 		return from
 	}
@@ -189,7 +175,7 @@ func (p *purge) next(from uint64) uint64 {
 // keeps the extra disk space small.
 func (p *purge) blankBlocks(ctx context.Context) error {
 	for id := uint64(1); p.next(id) != 0; {
-		if err := p.store.awaitRoom(ctx, p.gen); err != nil {
+		if err := p.awaitSpaceAndDelete(ctx); err != nil {
 			return err
 		}
 		// Retention may have deleted the remaining blocks during the wait.
@@ -208,7 +194,7 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 			return err
 		}
 		// A large purge takes long, and the disk must not fill up in the meantime.
-		if err := p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon()); err != nil {
+		if err := p.deleteBlocks(ctx, p.State().Horizon); err != nil {
 			return err
 		}
 		id = end
@@ -217,23 +203,23 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 }
 
 // blankSome overwrites records, starting with an event's block. It stops after half a memtable, so
-// that commits don't have to wait for a flush, or once its blocks lie in rewriteBytes of tables. It
+// that commits don't have to wait for a flush, or once its blocks lie in StepBytes of tables. It
 // returns the ranges of keys to merge, and the id at which to continue.
 func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err error) {
-	levels, err := p.listTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
+	levels, err := p.listTables(pebble.WithKeyRangeFilter([]byte{layout.KindBlock}, layout.KeyAfter(layout.KindBlock)))
 	if err != nil {
 		return nil, 0, err
 	}
 	replaced := newTableTally(levels)
-	r := view.Reader{DB: p.gen.blocks}
-	defer func() { err = r.Close(err) }()
-	limit := int(p.store.opts.MemTableBytes / 2)
+	blocks := view.Reader{DB: p.Blocks}
+	defer func() { err = blocks.Close(err) }()
+	limit := int(p.MemTableBytes / 2)
 	for size, span := 0, uint64(0); id != 0 && size < limit; id = p.next(end) {
-		b, err := r.StoredBlock(id)
+		b, err := blocks.StoredBlock(id)
 		if err != nil {
 			return nil, 0, err
 		}
-		isNextSpan := len(ranges) > 0 && b.First/tableIDs != span
+		isNextSpan := len(ranges) > 0 && b.First/SpanIDs != span
 		// Stopping within a span would rewrite its table twice, so a span only begins if an average one fits.
 		if isNextSpan && size+size/len(ranges) > limit {
 			break
@@ -250,16 +236,16 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		}
 		// The block isn't written yet, because Pebble may merge what is flushed without being asked.
 		needsMoreTables := replaced.add(keys)
-		if needsMoreTables && len(ranges) > 0 && replaced.bytes > p.store.opts.rewriteBytes {
+		if needsMoreTables && len(ranges) > 0 && replaced.bytes > p.StepBytes {
 			break
 		}
-		if err := p.blank(b, &r); err != nil {
+		if err := p.blank(b, &blocks); err != nil {
 			return nil, 0, err
 		}
 		// A block that is already blank is merged too, because a crash may have come in between.
 		if isNewRange {
 			ranges = append(ranges, keys)
-			span = b.First / tableIDs
+			span = b.First / SpanIDs
 		}
 		ranges[len(ranges)-1] = keys
 		size += b.Size()
@@ -303,7 +289,7 @@ func (p *purge) blank(old layout.Block, blocks *view.Reader) error {
 	for i, r := range old.Events() {
 		id := old.First + uint64(i)
 		records[i] = r
-		if !r.IsBlank() && (erased.Has(id) || p.horizon.HasRemoved(id, r, p.store.idOfTopic)) {
+		if !r.IsBlank() && (erased.Has(id) || p.horizon.HasRemoved(id, r, p.TopicID)) {
 			records[i] = r.Blank()
 			changed = true
 		}
@@ -312,7 +298,7 @@ func (p *purge) blank(old layout.Block, blocks *view.Reader) error {
 	if err != nil || !changed {
 		return err
 	}
-	return p.gen.db.Set(layout.BlockKey(old.First), layout.ShrinkValue(value, old, records), pebble.NoSync)
+	return p.DB.Set(layout.BlockKey(old.First), layout.ShrinkValue(value, old, records), pebble.NoSync)
 }
 
 // rewriteVirtualTables frees the blocks that deleteBlocks has left in files. If it deletes only a
@@ -321,7 +307,7 @@ func (p *purge) blank(old layout.Block, blocks *view.Reader) error {
 func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 	for {
 		// This comes first, because the wait can delete tables. The last round covers mergeMetadata too.
-		if err := p.store.awaitRoom(ctx, p.gen); err != nil {
+		if err := p.awaitSpaceAndDelete(ctx); err != nil {
 			return err
 		}
 		levels, err := p.listTables()
@@ -342,19 +328,19 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 
 // rewriteBlock writes a block again, and merges the tables that contain its key.
 func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
-	// Only blocks are excised, and spanPolicy gives them their own tables, so this never fails. Looking up
+	// Only blocks are excised, and the store gives them their own tables, so this never fails. Looking up
 	// duplicates relies on each dedup key being written only once, and writing another key could undo a commit.
 	if _, err := layout.ParseBlockKey(key); err != nil {
 		return err
 	}
-	if err := p.gen.touchBlock(key); err != nil {
+	if err := p.touchBlock(key); err != nil {
 		return err
 	}
 	return p.merge(ctx, pebble.KeyRange{Start: key, End: slices.Concat(key, []byte{0})})
 }
 
 func (p *purge) mergeMetadata(ctx context.Context) error {
-	return p.merge(ctx, append(p.rows, pebble.KeyRange{Start: namedKey(""), End: []byte{kindMeta, metaNamed + 1}})...)
+	return p.merge(ctx, append(p.rows, p.Metadata)...)
 }
 
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or
@@ -363,21 +349,21 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 	if err := p.awaitCompactions(ctx); err != nil {
 		return err
 	}
-	// isMerged only sees tables. With the new version in a memtable, the old one would look like the only
+	// IsMerged only sees tables. With the new version in a memtable, the old one would look like the only
 	// one.
-	if err := p.store.flushAll(p.gen); err != nil {
+	if err := p.Flush(); err != nil {
 		return err
 	}
 	levels, err := p.listTables()
 	if err != nil {
 		return err
 	}
-	flushed := lastSeqNum(levels)
+	flushed := LastSeqNum(levels)
 	left := slices.Clone(ranges)
 	// One round nearly always does it. But Pebble chooses the lowest level first, and another
 	// compaction may then move the old version below that.
 	for {
-		left = slices.DeleteFunc(left, func(keys pebble.KeyRange) bool { return isMerged(levels, keys, flushed) })
+		left = slices.DeleteFunc(left, func(keys pebble.KeyRange) bool { return IsMerged(levels, keys, flushed) })
 		if len(left) == 0 {
 			return context.Cause(ctx)
 		}
@@ -385,7 +371,7 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 			if err := context.Cause(ctx); err != nil {
 				return err
 			}
-			if err := p.gen.compact(ctx, keys.Start, keys.End); err != nil {
+			if err := p.Compact(ctx, keys.Start, keys.End); err != nil {
 				return err
 			}
 		}
@@ -396,14 +382,14 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 }
 
 // awaitCompactions waits while compactions are behind. A large purge flushes many times per second, and with
-// publishers, each flush adds a sublevel to L0. At stopSublevels, the publishers would have to wait.
+// publishers, each flush adds a sublevel to L0. With too many, the publishers would have to wait.
 func (p *purge) awaitCompactions(ctx context.Context) error {
 	// A sustained import can keep compactions behind forever, and retention waits for this goroutine too.
 	timeout := time.After(compactionPatience)
-	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
-		m := p.gen.db.Metrics()
+	for pause := Poll; ; pause = min(2*pause, MaxPoll) {
+		m := p.DB.Metrics()
 		// If Pebble sees no reason to compact, the wait would never end.
-		if int(m.Levels[0].Sublevels) < p.store.opts.sizes.sublevels || m.Compact.NumInProgress == 0 {
+		if int(m.Levels[0].Sublevels) < p.Sublevels || m.Compact.NumInProgress == 0 {
 			return nil
 		}
 		select {
@@ -416,17 +402,17 @@ func (p *purge) awaitCompactions(ctx context.Context) error {
 	}
 }
 
-// lastSeqNum returns the sequence number of the newest write in the tables.
-func lastSeqNum(levels [][]pebble.SSTableInfo) (last pebble.SeqNum) {
+// LastSeqNum returns the sequence number of the newest write in the tables.
+func LastSeqNum(levels [][]pebble.SSTableInfo) (last pebble.SeqNum) {
 	for _, t := range slices.Concat(levels...) {
 		last = max(last, t.LargestSeqNum)
 	}
 	return last
 }
 
-// isMerged reports whether the writes to a range, up to a sequence number, are all in one level, or
+// IsMerged reports whether the writes to a range, up to a sequence number, are all in one level, or
 // in one table of L0. A key has only one version there, because the store uses no Pebble snapshots.
-func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebble.SeqNum) bool {
+func IsMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebble.SeqNum) bool {
 	places := 0
 	for level, tables := range levels {
 		for _, t := range tables {
@@ -455,18 +441,17 @@ func overlaps(t *pebble.TableInfo, keys pebble.KeyRange) bool {
 // awaitOldFiles waits until the tables that compactions have replaced are deleted. Pebble does that
 // in the background, once no iterator uses them.
 func (p *purge) awaitOldFiles(ctx context.Context) error {
-	fs := p.store.fs
 	// Only the files that exist now are awaited, or steady compactions could keep the purge from ending.
-	old, err := fs.List(p.gen.dir)
+	old, err := p.FS.List(p.Dir)
 	if err != nil {
 		return err
 	}
-	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+	for pause := Poll; ; pause = min(2*pause, MaxPoll) {
 		levels, err := p.listTables()
 		if err != nil {
 			return err
 		}
-		names, err := fs.List(p.gen.dir)
+		names, err := p.FS.List(p.Dir)
 		if err != nil {
 			return err
 		}
@@ -481,7 +466,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 		old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] })
 		if len(old) == 0 {
 			// Until the directory is synced, a power loss can bring the deleted files back.
-			return disk.SyncDir(fs, p.gen.dir)
+			return disk.SyncDir(p.FS, p.Dir)
 		}
 		select {
 		case <-time.After(pause):
@@ -491,12 +476,12 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 	}
 }
 
-func (p *purge) cleanIndex(context.Context) error { return p.store.indexer.Live().Purge() }
+func (p *purge) cleanIndex(context.Context) error { return p.Indexer.Live().Purge() }
 
 // dequeue deletes the requests from the queue durably, so that the next start doesn't repeat them.
 func (p *purge) dequeue(context.Context) error {
-	if err := p.gen.db.DeleteRange(purgeKey(0, 0), purgeKey(p.through+1, 0), pebble.NoSync); err != nil {
+	if err := p.DB.DeleteRange(purgeKey(0, 0), purgeKey(p.through+1, 0), pebble.NoSync); err != nil {
 		return err
 	}
-	return p.store.flushAll(p.gen)
+	return p.Flush()
 }

@@ -27,7 +27,7 @@ import (
 )
 
 // released is the latest kind of the last release. A rolling upgrade starts there, so all members should know it.
-const released = raftfsm.KindChanges
+const released = raftfsm.KindJobs
 
 // Group is the Raft group, as package consensus implements it. The gate is below [part.Cluster], so
 // it writes its record to the log directly.

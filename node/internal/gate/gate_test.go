@@ -89,7 +89,7 @@ func (l *leader) requireRefused(kind raftfsm.Kind, reason string) {
 func TestTheKindsOfTheLastReleaseNeedNoQuestions(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t)
-	for kind := raftfsm.KindPublish; kind <= raftfsm.KindChanges; kind++ {
+	for kind := raftfsm.KindPublish; kind <= raftfsm.KindJobs; kind++ {
 		require.NoError(t, l.Check(t.Context(), kind))
 	}
 	require.Zero(t, l.asked)

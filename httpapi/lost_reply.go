@@ -9,10 +9,6 @@ import (
 	"github.com/oncelog/oncelog/internal/lostreply"
 )
 
-// lossHeader confirms that a loss only applies to its topic. Without it, the Python and TypeScript clients of 0.13.0
-// take the node for an old one.
-const lossHeader = "Oncelog-Loss"
-
 // loseNextReply handles POST /test/lose-next-reply.
 func (s *Server) loseNextReply(w http.ResponseWriter, r *http.Request) error {
 	if !s.cfg.MayLoseReplies {
@@ -31,9 +27,6 @@ func (s *Server) loseNextReply(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.losses.Add(topic)
-	if topic != "" {
-		w.Header().Set(lossHeader, "topic")
-	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -107,9 +107,6 @@ func (e *unknownError) Unwrap() []error {
 	if end, ok := errors.AsType[*endedError](e.last); ok {
 		matching = append(matching, end)
 	}
-	if errors.Is(e.last, errors.ErrUnsupported) {
-		matching = append(matching, errors.ErrUnsupported) // The caller may have another way to find out.
-	}
 	if e.operation != nil {
 		matching = append(matching, e.operation)
 	}

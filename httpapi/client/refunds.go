@@ -29,8 +29,7 @@ func (c *Client) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundRe
 // RefundBatch is like [Client.Refund] for several events, and much faster. It returns a result for each key, in the same order.
 // If it returns an error, repeat the batch: some refunds may be stored if that is an [oncelog.ErrOutcomeUnknown].
 //
-// If the node that it asks has version 0.13.0, the error is an [errors.ErrUnsupported]. If the token has a rate, it's an
-// [oncelog.ErrTooLarge], except for a dry run. In both cases, call Refund for each key.
+// If the token has a rate, the error is an [oncelog.ErrTooLarge], except for a dry run. Call Refund for each key then.
 func (c *Client) RefundBatch(ctx context.Context, b oncelog.RefundBatch) ([]oncelog.RefundResult, error) {
 	if err := b.Validate(); err != nil {
 		return nil, err
@@ -39,7 +38,7 @@ func (c *Client) RefundBatch(ctx context.Context, b oncelog.RefundBatch) ([]once
 	if err != nil {
 		return nil, err
 	}
-	req := request{method: http.MethodPost, path: "/refunds/batch", body: body, isDryRun: b.DryRun, hasFallback: true}
+	req := request{method: http.MethodPost, path: "/refunds/batch", body: body, isDryRun: b.DryRun}
 	if !b.DryRun {
 		req.events = len(b.Keys)
 	}

@@ -49,9 +49,6 @@ type request struct {
 	events int
 	// isDryRun is set for a POST that changes nothing.
 	isDryRun bool
-	// hasFallback is set if the caller can do without a node that knows the request. Looking for such a node would
-	// take until the timeout while one is down.
-	hasFallback bool
 	// isUrgent asks the node to let the events overtake bulk loads.
 	isUrgent bool
 	// isOutcome, if set, receives each problem, and reports whether it's the outcome of a single event or
@@ -148,7 +145,7 @@ func (c *Client) persist(ctx context.Context, r request, attempt func(*backoff) 
 		if err == nil {
 			return nil
 		}
-		again := retryable(err) || !r.hasFallback && b.hasNewerNodes(err) || r.lasting && !isVerdict(err)
+		again := retryable(err) || b.hasNewerNodes(err) || r.lasting && !isVerdict(err)
 		if again && c.retry && r.warn != nil && !warned && (!retryable(err) || b.isLate()) {
 			warned = true
 			r.warn(err)

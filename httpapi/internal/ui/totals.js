@@ -83,8 +83,8 @@ export class Totals {
     for (const group of this.groups.values()) [group.total] = group.values.values();
   }
 
-  // scan requests the totals with some other parameters. A note counts the values that a sum skips. A node of the last
-  // release would reject skip_invalid, so only a request that has failed gets it.
+  // scan requests the totals with some other parameters. A note counts the values that a sum skips. Only a request that
+  // has failed gets skip_invalid, so that a copied command only has that flag if it needs it.
   async scan(changes, signal) {
     try {
       return await get('aggregate', { ...this.params, ...changes }, signal);

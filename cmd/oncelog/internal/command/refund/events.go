@@ -89,9 +89,8 @@ func (o *command) askBatch(ctx context.Context, events []*event, dryRun bool) er
 		batch.Keys = append(batch.Keys, e.Key)
 	}
 	results, err := send(ctx, o, o.log.RefundBatch, batch)
-	// Neither a node of the last release nor a token with a rate can take a batch. And only single
-	// requests show which events an error concerns.
-	if errors.Is(err, errors.ErrUnsupported) || oncelog.ConcernsOneRefund(err) {
+	// A token with a rate can't take a batch. And only single requests show which events an error concerns.
+	if oncelog.ConcernsOneRefund(err) {
 		return o.askEach(ctx, events, batch)
 	}
 	if err != nil {
@@ -129,7 +128,7 @@ func send[Request, Response any](
 		switch {
 		case ctx.Err() != nil:
 			return response, err
-		case errors.Is(err, errors.ErrUnsupported), !client.Retryable(err):
+		case !client.Retryable(err):
 			o.responses.Add(1)
 			return response, err
 		case errors.Is(err, oncelog.ErrQueueFull):
@@ -165,11 +164,6 @@ func (o *command) setState(e *event, receipt oncelog.RefundReceipt, err error, d
 		e.reason = err.Error()
 	case err != nil:
 		return fmt.Errorf("event %d: %w", e.id, err)
-	// A node of the last release doesn't reject such a refund itself.
-	case receipt.Status == oncelog.Refundable && len(receipt.StillCharged) > 0 && o.namedTo == "":
-		e.state = failed
-		e.reason = fmt.Sprintf(`the balance %s would keep the charge; add the topic %q with "oncelog meter change", or name --to`,
-			receipt.StillCharged[0], o.to)
 	case len(receipt.Warnings) > 0:
 		e.state = failed
 		e.reason = strings.Join(cli.NamesOf(receipt.Warnings, oncelog.Warning.String), "; ")

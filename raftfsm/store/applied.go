@@ -53,7 +53,7 @@ func (a *appliedState) raiseTo(v uint8) {
 }
 
 // Version returns the version of the store's format, see docs/formats.md.
-func (s *Store) Version() uint8 {
+func (s *lastCommit) Version() uint8 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.applied.version()

@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"sync"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Await waits until an event with an id above after is stored in one of the topics, or in any topic
@@ -30,7 +32,7 @@ func (s *Store) Await(ctx context.Context, topics []string, after uint64) (last 
 
 // newest returns the id of the newest event. found reports whether one of the topics, or any topic
 // if none is given, has an event with an id above after.
-func (s *Store) newest(topics []string, after uint64) (last uint64, found bool) {
+func (s *lastCommit) newest(topics []string, after uint64) (last uint64, found bool) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	found = len(topics) == 0 && s.applied.Unique > after
@@ -43,6 +45,7 @@ func (s *Store) newest(topics []string, after uint64) (last uint64, found bool) 
 
 // sleepers contains the readers that are waiting in Await.
 type sleepers struct {
+	// mu guards byTopic.
 	mu sync.Mutex
 	// byTopic contains the channels of the readers that wait for events of a topic. Under anyTopic,
 	// it contains the channels of the readers that every event wakes. Each channel has room for one
@@ -91,19 +94,16 @@ func (s *sleepers) remove(keys []string, woken chan<- struct{}) {
 	}
 }
 
-// wakeReaders wakes the readers that wait for the transaction's new events, whose ids are above
-// before. It never waits for a reader. It reads the topics without stateMu, because it runs on the only
-// goroutine that changes them.
-func (t *txn) wakeReaders(before uint64) {
-	s := &t.store.sleepers
+// wakeFor wakes the readers that wait for new events of the topics with some ids. It never waits for a reader.
+func (s *sleepers) wakeFor(ids []uint32, topics []layout.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.byTopic) == 0 || t.applied.Unique == before {
+	if len(s.byTopic) == 0 {
 		return
 	}
-	for _, id := range t.topics.touched {
+	for _, id := range ids {
 		// A topic may only have been trimmed. Waking its readers does no harm, because Await checks again.
-		s.wake(t.store.topics[id].Name)
+		s.wake(topics[id].Name)
 	}
 	s.wake(anyTopic)
 }

@@ -20,7 +20,7 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 	if err != nil {
 		return Backfill{}, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
 	err = s.reads.VisitBlocks(gen.blocks, m.Cursor+1, m.Earlier, func(b layout.Block) (enough bool) {
 		bytes -= b.Size()

@@ -14,12 +14,15 @@ import (
 // The store keeps working until it needs the corrupted part itself, but it can't be copied. A snapshot
 // that replaces the files clears the error.
 func (s *Store) Damage() error {
-	s.genMu.RLock()
-	defer s.genMu.RUnlock()
-	if s.gen == nil || s.gen.damage.Load() == nil {
+	gen, err := s.borrow()
+	if err != nil { // a closed store has no files to copy
 		return nil
 	}
-	return *s.gen.damage.Load()
+	defer s.giveBack()
+	if damage := gen.damage.Load(); damage != nil {
+		return *damage
+	}
+	return nil
 }
 
 // Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result. It ends with

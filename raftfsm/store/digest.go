@@ -42,7 +42,7 @@ func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 	if err != nil {
 		return c, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	c, err = view.Iterate(gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (layout.Chain, error) {
 		if !it.SeekLT(layout.BlockKey(id + 1)) {
 			return layout.Chain{}, view.Missing(id)

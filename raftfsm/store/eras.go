@@ -170,14 +170,14 @@ func (t *txn) deleteKeys(e *era.Era) error {
 }
 
 // UsesEras reports whether the store has had a rule that lets keys expire, or has a later version.
-func (s *Store) UsesEras() bool {
+func (s *lastCommit) UsesEras() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.applied.usesEras()
 }
 
 // Eras returns the topics that have eras, without a Tick. The caller must not modify their histories.
-func (s *Store) Eras() (topics []era.Topic) {
+func (s *lastCommit) Eras() (topics []era.Topic) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for id := range s.topics {

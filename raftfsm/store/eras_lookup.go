@@ -113,7 +113,7 @@ func getFromEras(db pebble.Reader, numbers []uint32, eventID []byte) (dedup.Entr
 }
 
 // erasByName returns a topic's id and eras, or noTopic and nil.
-func (s *Store) erasByName(name string) (uint32, *era.History) {
+func (s *lastCommit) erasByName(name string) (uint32, *era.History) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	id, exists := s.topicIDs[name]

@@ -20,9 +20,7 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 		return tally, err
 	}
 	defer s.drop(gen)
-	s.stateMu.RLock()
-	t, mayHaveRefusals := s.topics[topic], s.applied.meters != 0
-	s.stateMu.RUnlock()
+	t, mayHaveRefusals := s.topicToSurvey(topic)
 	greatest, err := gen.greatestTimestamp(ctx, topic, &t)
 	tally.Greatest = greatest.Time().UnixNano()
 	if err != nil || !mayHaveRefusals {
@@ -45,6 +43,12 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 	return tally, err
 }
 
+func (s *lastCommit) topicToSurvey(id uint32) (_ layout.Topic, mayHaveRefusals bool) {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.topics[id], s.applied.meters != 0
+}
+
 // DatesAfter returns the greatest timestamp that a survey would find, for each of some topics that has no eras yet and has
 // had an event dated after a time.
 func (s *Store) DatesAfter(ctx context.Context, topics oncelog.TopicPatterns, after time.Time) (map[string]time.Time, error) {
@@ -53,16 +57,8 @@ func (s *Store) DatesAfter(ctx context.Context, topics oncelog.TopicPatterns, af
 		return nil, err
 	}
 	defer s.drop(gen)
-	matching := make(map[uint32]layout.Topic)
-	s.stateMu.RLock()
-	for id := range s.topics {
-		if t := &s.topics[id]; t.Eras == nil && topics.Match(t.Name) {
-			matching[uint32(id)] = *t
-		}
-	}
-	s.stateMu.RUnlock()
 	dates := make(map[string]time.Time)
-	for id, t := range matching {
+	for id, t := range s.topicsWithoutEras(topics) {
 		greatest, err := gen.greatestTimestamp(ctx, id, &t)
 		if err != nil {
 			return nil, err
@@ -72,6 +68,19 @@ func (s *Store) DatesAfter(ctx context.Context, topics oncelog.TopicPatterns, af
 		}
 	}
 	return dates, nil
+}
+
+// topicsWithoutEras returns the matching topics that have no eras, by id.
+func (s *lastCommit) topicsWithoutEras(patterns oncelog.TopicPatterns) map[uint32]layout.Topic {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	matching := make(map[uint32]layout.Topic)
+	for id := range s.topics {
+		if t := &s.topics[id]; t.Eras == nil && patterns.Match(t.Name) {
+			matching[uint32(id)] = *t
+		}
+	}
+	return matching
 }
 
 // greatestTimestamp returns the greatest timestamp that this node knows among a topic's kept and removed events.

@@ -161,7 +161,7 @@ func readRetried(it *pebble.Iterator, applied RaftPosition, erased view.ErasedSe
 
 // Retried returns the index of the last log entry that may have repeated an event after its erasure,
 // or a refused one in an erasure's [Scope], or 0. It isn't part of the digest.
-func (s *Store) Retried() uint64 {
+func (s *lastCommit) Retried() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.retried
@@ -216,7 +216,7 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	h := s.currentHorizon()
 	err = gen.blocks.VisitBlock(ids[0], func(b layout.Block) {
 		for i := 0; i < len(ids) && b.Has(ids[i]); i++ {

@@ -26,7 +26,7 @@ func (s *Store) flush() (RaftPosition, error) {
 	if err != nil {
 		return RaftPosition{}, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	if err := s.flushMemTables(gen); err != nil {
 		return RaftPosition{}, fmt.Errorf("flush: %w", err)
 	}
@@ -91,7 +91,7 @@ func (s *Store) DurableMeta(name string) (RaftPosition, []byte, error) {
 	if err != nil {
 		return RaftPosition{}, nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	return s.durableMeta(gen, name)
 }
 

@@ -109,28 +109,6 @@ func (s *Store) inspect(dir string) (summary, error) {
 	return sum, nil
 }
 
-// retain is borrow for a read that may take long, and so must not block a Swap. The caller must drop the
-// generation.
-func (s *Store) retain() (*generation, error) {
-	gen, err := s.borrow()
-	if err != nil {
-		return nil, err
-	}
-	gen.refs.Add(1)
-	s.genMu.RUnlock()
-	return gen, nil
-}
-
-// borrow returns the live generation with genMu locked for reading. The caller must unlock genMu.
-func (s *Store) borrow() (*generation, error) {
-	s.genMu.RLock()
-	if s.gen == nil {
-		s.genMu.RUnlock()
-		return nil, fmt.Errorf("store %s: %w", s.dir, oncelog.ErrClosed)
-	}
-	return s.gen, nil
-}
-
 // unref drops a reference to gen. When the last reference is dropped, it closes the database. If that
 // was the live one, the store has been closed, so unref also frees the store's resources.
 func (s *Store) unref(gen *generation) error {

@@ -61,7 +61,7 @@ type Holds struct {
 }
 
 // Holds describes the holds after the last commit.
-func (s *Store) Holds() Holds {
+func (s *lastCommit) Holds() Holds {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return Holds{HoldCounts: s.applied.holds.HoldCounts, Used: s.applied.holds.used, NextDeadline: s.nextDeadline}
@@ -105,7 +105,7 @@ func (s *Store) readHolds(read func(*meter.Ledger)) error {
 	if err != nil {
 		return err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	return s.metering.use(gen.db, &s.summary, func() error {
 		read(&s.metering.holds)
 		return nil

@@ -19,7 +19,7 @@ func (s *Store) Meta(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	return readMeta(gen.db, name)
 }
 
@@ -30,7 +30,7 @@ func (s *Store) Metadata() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	return readMetadata(gen.db)
 }
 

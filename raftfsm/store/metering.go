@@ -15,8 +15,7 @@ import (
 
 // metering is what the store keeps in memory for meters and holds. It lasts from one transaction to the next.
 type metering struct {
-	// mu guards loadedMeters and rowCache among the holders of genMu's read lock. Write holds it throughout, and locks
-	// it before stateMu.
+	// mu guards loadedMeters and rowCache among the borrowers of the live generation. Write holds it throughout.
 	mu sync.Mutex
 	loadedMeters
 	rowCache rowcache.Cache

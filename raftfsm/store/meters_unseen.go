@@ -55,7 +55,7 @@ func (s *Store) MeterMayLackRemoved(m *meter.State, selection *eval.Selection) (
 	if err != nil {
 		return false, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	value, err := view.GetIfAny(gen.db, meterKey(metaUnseenTimes, m.Number))
 	if err != nil || value == nil {
 		return false, err

@@ -8,7 +8,7 @@ import (
 
 // LastMissing returns the last position, up to through, at which an event of the topics may be removed or erased. It
 // returns 0 if they have all their events. A read that has ended has missed no event between the result and through.
-func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last uint64) {
+func (s *lastCommit) LastMissing(topics oncelog.TopicPatterns, through uint64) (last uint64) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for id, removed := range s.horizon.Removed {
@@ -29,7 +29,7 @@ func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last 
 }
 
 // RemovedFrom returns how many events of the topics retention has removed, and the position of the last one.
-func (s *Store) RemovedFrom(topics oncelog.TopicPatterns) (events, last uint64) {
+func (s *lastCommit) RemovedFrom(topics oncelog.TopicPatterns) (events, last uint64) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for i := range s.topics {

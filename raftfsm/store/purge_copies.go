@@ -8,21 +8,24 @@ import (
 
 // AllPurged is like [Store.Purged] for all of the store's files, including checkpoints and
 // snapshots that are being received.
-func (s *Store) AllPurged() uint64 {
-	s.copies.mu.Lock()
-	defer s.copies.mu.Unlock()
-	purged := s.Purged() // with the lock, so that Swap can't finish between the two reads
-	for _, index := range s.copies.purged {
-		purged = min(purged, index)
-	}
-	return purged
-}
+func (s *Store) AllPurged() uint64 { return s.copies.leastPurged(s.Purged) }
 
 // copies tracks the store's temporary directories, which purges don't reach.
 type copies struct {
 	// mu guards purged, which maps each directory to the log index up to which it is purged.
 	mu     sync.Mutex
 	purged map[string]uint64
+}
+
+// leastPurged returns the log index up to which all directories and the live database are purged.
+func (c *copies) leastPurged(live func() uint64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	purged := live() // with the lock, so that Swap can't finish between the two reads
+	for _, index := range c.purged {
+		purged = min(purged, index)
+	}
+	return purged
 }
 
 func (c *copies) add(dir string, purged uint64) {

@@ -17,7 +17,8 @@ func (s *Store) newReclaimer(gen *generation, swept uint64) *reclaim.Reclaimer {
 		DB: gen.db, FS: s.fs, Dir: gen.dir, Blocks: gen.blocks, Owner: gen.owner, Spans: &gen.spans,
 		Checkpoints: &gen.checkpoints, Indexer: s.indexer, Rewrites: s.rewrites, Waits: &s.waits, Logger: s.log,
 
-		State: s.stateToReclaim, TopicID: s.idOfTopic, ChangeQueue: s.changeQueue, Compact: gen.compact, Free: s.Free,
+		State: s.stateToReclaim, TopicID: s.idOfTopic, Compact: gen.compact, Free: s.Free,
+		ChangeQueue:  func(change func(*reclaim.Queue)) { s.changeSummary(func() { change(&s.queue) }) },
 		Flush:        func() error { return s.flushAll(gen) },
 		FlushCommits: func() error { return s.flushMemTables(gen) },
 
@@ -27,16 +28,10 @@ func (s *Store) newReclaimer(gen *generation, swept uint64) *reclaim.Reclaimer {
 	}, swept)
 }
 
-func (s *Store) stateToReclaim() reclaim.State {
+func (s *lastCommit) stateToReclaim() reclaim.State {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return reclaim.State{Horizon: s.horizon, Queue: s.queue, LastID: s.applied.Unique, MayHaveRuns: s.applied.usesEras()}
-}
-
-func (s *Store) changeQueue(change func(*reclaim.Queue)) {
-	s.stateMu.Lock()
-	defer s.stateMu.Unlock()
-	change(&s.queue)
 }
 
 // deleteRemoved deletes from the disk what is removed or erased, until ctx ends.
@@ -50,7 +45,7 @@ func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
 
 // Purged returns a log index up to which the live database has completed the purges of all
 // erasures. A checkpoint that is created afterwards contains nothing of their events.
-func (s *Store) Purged() uint64 {
+func (s *lastCommit) Purged() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.purged()
@@ -69,7 +64,7 @@ func (s *summary) purged() uint64 {
 
 // Purging returns the id up to which the running purge has overwritten its events, or 0. It only shows
 // progress: old files may still contain these events, and the next purge starts at its own first event.
-func (s *Store) Purging() uint64 {
+func (s *lastCommit) Purging() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.queue.Reached()
@@ -113,7 +108,7 @@ func (s *Store) requestSweep(removed uint64) (isSwept bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	return gen.reclaimer.RequestSweep(removed)
 }
 

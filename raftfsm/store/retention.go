@@ -35,7 +35,7 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 	if err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	var trims []Trim
 	for id := uint32(0); len(trims) < most; id++ {
 		t, ok := s.topicAt(id)
@@ -60,7 +60,7 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 }
 
 // topicAt returns a topic by its id.
-func (s *Store) topicAt(id uint32) (layout.Topic, bool) {
+func (s *lastCommit) topicAt(id uint32) (layout.Topic, bool) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	if int(id) >= len(s.topics) {
@@ -143,7 +143,7 @@ func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	r, hi := view.Reader{DB: gen.blocks}, s.LastID()+1
 	_, err = r.Over(kindBlock) // from here on, r sees all events below hi, whatever is deleted
 	if err != nil {
@@ -204,7 +204,7 @@ func (t *txn) trim(cut Trim) error {
 }
 
 // currentHorizon returns the horizon of the last commit.
-func (s *Store) currentHorizon() *view.Horizon {
+func (s *lastCommit) currentHorizon() *view.Horizon {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.horizon
@@ -216,7 +216,7 @@ func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().RemovedEvents
 // topicID returns the id of a record's topic.
 func (s *Store) topicID(r layout.Record) uint32 { return s.idOfTopic(r.Topic()) }
 
-func (s *Store) idOfTopic(name []byte) uint32 {
+func (s *lastCommit) idOfTopic(name []byte) uint32 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.topicIDs[string(name)]

@@ -74,7 +74,7 @@ func (s *Store) linkFiles(c *Checkpoint) error {
 	if err != nil {
 		return err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	c.origin = gen
 	gen.checkpoints.Add(1)
 	_, err = awaitIn(s, gen, func() (struct{}, error) { return struct{}{}, gen.db.Checkpoint(c.dir) })

@@ -98,8 +98,8 @@ func (s *Store) Swap(i *Incoming) error {
 	if err != nil {
 		return err
 	}
-	// adminMu keeps old live, and replace needs genMu for writing.
-	s.genMu.RUnlock()
+	// adminMu keeps old live, and replace waits for all borrowers.
+	s.giveBack()
 	next, sum, err := s.openReceived(i, old.number+1)
 	if err != nil {
 		return fmt.Errorf("swap in a snapshot: %w", err)
@@ -159,17 +159,17 @@ func (s *Store) openReceived(i *Incoming, number uint64) (*generation, summary, 
 
 // replace makes next the live generation. It waits until no reader uses the old one.
 func (s *Store) replace(next *generation, sum summary) {
-	s.genMu.Lock()
-	defer s.genMu.Unlock()
-	s.stateMu.Lock()
-	defer s.stateMu.Unlock()
-	s.gen, s.summary = next, sum
-	// These caches describe the old database. They would lead to wrong decisions about the new one.
-	s.keys.Clear()
-	s.metering.unload()
-	s.reads.DropRecords()
-	// The sender may have shrunk other blocks, so searches can't continue in its time index.
-	s.rewrites.NoteSnapshot()
+	s.setLive(next, func() {
+		s.changeSummary(func() {
+			s.summary = sum
+			// These caches describe the old database. They would lead to wrong decisions about the new one.
+			s.keys.Clear()
+			s.metering.unload()
+			s.reads.DropRecords()
+			// The sender may have shrunk other blocks, so searches can't continue in its time index.
+			s.rewrites.NoteSnapshot()
+		})
+	})
 }
 
 // removeGeneration closes and removes a generation that a snapshot has replaced. It only logs errors,

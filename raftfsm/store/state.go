@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"slices"
+	"sync"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // RaftPosition identifies an entry of the Raft log. It is unrelated to the position of an event.
@@ -67,8 +69,34 @@ type State struct {
 	Digest [sha256.Size]byte
 }
 
+// lastCommit has the store's summary. Its methods are those that only need the summary.
+type lastCommit struct {
+	// stateMu guards summary, so readers always see the state after a complete commit. Only the
+	// goroutine of the state machine writes summary, so that goroutine may read it without the
+	// lock. The exception is queue, which purges change too.
+	stateMu sync.RWMutex
+	summary
+}
+
+// changeSummary calls change while nothing reads the summary.
+func (s *lastCommit) changeSummary(change func()) {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	change()
+}
+
+// lockState returns what readers need of the summary. It stays the same until unlockState.
+func (s *lastCommit) lockState() view.State {
+	s.stateMu.RLock()
+	return view.State{
+		LastID: s.applied.Unique, Horizon: s.horizon, Topics: s.topics, TopicIDs: s.topicIDs, Allowed: s.allowed,
+	}
+}
+
+func (s *lastCommit) unlockState() { s.stateMu.RUnlock() }
+
 // State returns the state after the last commit. Its cost grows with the number of topics.
-func (s *Store) State() State {
+func (s *lastCommit) State() State {
 	s.stateMu.RLock()
 	sum := s.summary
 	// Commits change the topics in place, and the digest is computed without the lock.
@@ -93,7 +121,7 @@ func (s *summary) state() State {
 }
 
 // Applied returns the position of the last commit.
-func (s *Store) Applied() RaftPosition {
+func (s *lastCommit) Applied() RaftPosition {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.applied.position
@@ -105,7 +133,7 @@ func (s *Store) Size() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	// Metrics needs Pebble's locks, which a failed store may never release: see [pebbleLogger.Fatalf].
 	return awaitIn(s, gen, func() (uint64, error) { return gen.db.Metrics().DiskSpaceUsage(), nil })
 }
@@ -121,7 +149,7 @@ type Progress struct {
 }
 
 // Progress returns how far the store has got. It's cheap.
-func (s *Store) Progress() Progress {
+func (s *lastCommit) Progress() Progress {
 	s.stateMu.RLock()
 	applied, hashes, last, removed := s.applied, slices.Clone(s.hashes), s.stateHash(), s.horizon.Missing
 	s.stateMu.RUnlock()
@@ -135,7 +163,7 @@ func (s *Store) Progress() Progress {
 }
 
 // LastID returns the id of the newest event that readers can see.
-func (s *Store) LastID() uint64 {
+func (s *lastCommit) LastID() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.applied.Unique

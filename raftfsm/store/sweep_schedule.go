@@ -14,7 +14,7 @@ func (s *Store) NextRound() (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer s.genMu.RUnlock()
+	defer s.giveBack()
 	at, err := view.ReadNumber(gen.db, nextRoundKey())
 	return time.Duration(at) * time.Millisecond, err
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // Topics returns the number of topics after the last commit.
-func (s *Store) Topics() int {
+func (s *lastCommit) Topics() int {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return len(s.topics)
 }
 
 // HasTopic reports whether an event of this topic was ever stored.
-func (s *Store) HasTopic(name string) bool {
+func (s *lastCommit) HasTopic(name string) bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	_, ok := s.topicIDs[name]
@@ -43,7 +43,7 @@ func (s *Store) HasTopicAfter(steps []Step, name string) bool {
 
 // TopicNames returns up to most of the topics that the patterns select, the oldest first. Nil selects
 // all topics.
-func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []string) {
+func (s *lastCommit) TopicNames(patterns oncelog.TopicPatterns, most int) (names []string) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for i := 0; i < len(s.topics) && len(names) < most; i++ {
@@ -56,7 +56,7 @@ func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []st
 
 // LargestTopics returns the n topics with the most events, the largest first, and the number of all
 // topics.
-func (s *Store) LargestTopics(n int) (largest []oncelog.TopicStats, all int) {
+func (s *lastCommit) LargestTopics(n int) (largest []oncelog.TopicStats, all int) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	if n <= 0 {

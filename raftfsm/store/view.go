@@ -18,17 +18,10 @@ func (v readOnly) Borrow() (*view.DB, error) {
 	return gen.blocks, nil
 }
 
-func (v readOnly) Return() { v.s.genMu.RUnlock() }
+func (v readOnly) Return() { v.s.giveBack() }
 
-func (v readOnly) LockState() view.State {
-	s := v.s
-	s.stateMu.RLock()
-	return view.State{
-		LastID: s.applied.Unique, Horizon: s.horizon, Topics: s.topics, TopicIDs: s.topicIDs, Allowed: s.allowed,
-	}
-}
-
-func (v readOnly) UnlockState()               { v.s.stateMu.RUnlock() }
+func (v readOnly) LockState() view.State      { return v.s.lockState() }
+func (v readOnly) UnlockState()               { v.s.unlockState() }
 func (v readOnly) LastID() uint64             { return v.s.LastID() }
 func (v readOnly) Horizon() *view.Horizon     { return v.s.currentHorizon() }
 func (v readOnly) TopicID(name []byte) uint32 { return v.s.idOfTopic(name) }

@@ -52,7 +52,7 @@ func TestTheVersionForChangesIncludesErasButKeepsTheRulesOfNotices(t *testing.T)
 		w := newWallet(t, pinnedBalance)
 		require.NoError(t, w.try(NewChangeMeter(1, oncelog.MeterChange{Protected: new(false)})))
 		require.ErrorIs(t, w.try(NewChangeMeter(1, oncelog.MeterChange{Topics: []string{"batch"}})), ErrBadChange)
-		require.EqualValues(t, version.Statements, w.store.Version())
+		require.EqualValues(t, 9, w.store.Version())
 		require.False(t, w.fsm.Uses(KindChanges))
 
 		w.operate(1, o)

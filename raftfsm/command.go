@@ -23,62 +23,6 @@ var ErrBadCommand = errors.New("bad command")
 // MaxCommandBytes.
 const MaxCommandBytes = 512 << 10
 
-// Kind is the kind of a command.
-type Kind uint8
-
-const (
-	// KindPublish contains batches of events. Earlier versions wrote it, and this one writes a KindMixed instead.
-	KindPublish Kind = 1
-	// KindOpen is the first command of a leader in its term, and contains the cluster's id. Once
-	// it's applied, all entries of earlier terms are applied too.
-	KindOpen Kind = 2
-	// KindMixed contains batches of events and of operations.
-	KindMixed Kind = 3
-	// KindConsumers is a KindMixed that also contains the log's own time, see [Command.Tick]. It may contain operations
-	// on durable consumers.
-	KindConsumers Kind = 4
-
-	// KindRetries is a KindConsumers that may also contain three more operations: making a consumer track its failing
-	// events, so that it can retry without a limit; claiming single events instead of lanes; and skipping claim numbers
-	// after a recovery.
-	KindRetries Kind = 5
-
-	// KindSchemas is a KindRetries that may also set and remove schemas.
-	KindSchemas Kind = 6
-	// KindErasures is a KindSchemas that may also erase events.
-	KindErasures Kind = 7
-	// KindMeters is a KindErasures that may also change meters, and contain events with limits.
-	KindMeters Kind = 8
-	// KindFilters is a KindMeters that may also set the conditions of a consumer, and retention
-	// rules that name a prefix or keep events forever.
-	KindFilters Kind = 9
-	// KindHolds is a KindFilters that may also place, release and expire holds.
-	KindHolds Kind = 10
-	// KindBalances is a KindHolds that may also create a meter with grants.
-	KindBalances Kind = 11
-	// KindStatements is a KindBalances that may also create a balance with statements, and build it from
-	// stored events.
-	KindStatements Kind = 12
-	// KindFunctions is a KindStatements that may also create a meter with several functions or any window, and make
-	// a meter's rows expire.
-	KindFunctions Kind = 13
-	// KindEras is a KindFunctions that may also set a retention rule that lets keys expire, and change their eras.
-	KindEras Kind = 14
-	// KindThresholds is a KindEras that may also set the thresholds of a meter.
-	KindThresholds Kind = 15
-	// KindNoticeRules is a KindThresholds that may also give a balance thresholds with the new rules.
-	KindNoticeRules Kind = 16
-	// KindChanges is a KindNoticeRules that may also change or protect a meter, and create one with aliases.
-	KindChanges Kind = 17
-	// KindJobs is a KindChanges that may also delay or pause a consumer, retry its dead letters, and set an event
-	// aside early.
-	KindJobs Kind = 18
-
-	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
-	// leader must not write a kind at which another node would stop.
-	LatestKind = KindJobs
-)
-
 // The layout of a command, in big endian:
 //
 //	 0  u8   version, always 1

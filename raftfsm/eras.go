@@ -40,9 +40,11 @@ func checkEraChange(o *Operation) error {
 
 func (d *draft) changeEra(o *Operation) { d.eraStep.Changes = append(d.eraStep.Changes, o.eraChange()) }
 
-// useEras notes that the rules for keys may have changed, and that the store gets the version for [KindEras].
+// usesEras is already true after useEras, although the version only rises at the end of that batch.
+func (m *machine) usesEras() bool { return m.version >= version.Eras || m.eraStep.HasNewRules }
+
+// useEras notes that the rules for keys may have changed. The batch must raise the version to at least [version.Eras].
 func (d *draft) useEras() {
-	d.raiseTo(version.Eras)
 	d.eraStep.HasNewRules = true
 	d.noteGrantTopics()
 }

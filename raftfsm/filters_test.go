@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -91,17 +92,18 @@ func TestFiltersSurviveRestartsSnapshotsAndRestores(t *testing.T) {
 // rule for a prefix keeps.
 func TestFiltersRaiseTheVersionOfTheStore(t *testing.T) {
 	t.Parallel()
-	for want, operations := range map[bool][]Operation{
-		true:  {NewRetention(oncelog.RetentionRule{Topic: "a*", MaxEvents: 1}), putWhere([]string{"a=1"})},
-		false: {NewRetention(oncelog.RetentionRule{Topic: "a", MaxEvents: 1}), putWhere(nil)},
+	for want, operations := range map[uint8][]Operation{
+		6: {NewRetention(oncelog.RetentionRule{Topic: "a*", MaxEvents: 1}), putWhere([]string{"a=1"})},
+		0: {NewRetention(oncelog.RetentionRule{Topic: "a", MaxEvents: 1}), putWhere(nil)},
 	} {
 		for _, o := range operations {
 			m, _, err := decodeMetadata(nil)
 			require.NoError(t, err)
+			m.version = version.First
 			_, step, err := m.operate([]Operation{o}, nil)
 			require.NoError(t, err)
-			require.Equal(t, store.Step{Filters: want}, step)
-			require.Equal(t, want, traces[KindFilters](m))
+			require.Equal(t, store.Step{Version: want}, step)
+			require.Equal(t, want != 0, m.uses(KindFilters))
 		}
 	}
 }

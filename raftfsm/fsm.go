@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -183,7 +182,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 	}
 	f.advanceTo(log.Index, &c)
 	at := entryStart{tick: f.consumers.Tick, keyRule: f.keyRule()}
-	if HasTick(log.Data) && f.usesHolds() {
+	if HasTick(log.Data) && f.uses(KindHolds) {
 		steps = append(steps, store.Step{Tick: at.tick, Expire: true})
 	}
 	results := make([]BatchResult, len(c.Batches))
@@ -245,10 +244,11 @@ func (f *FSM) operationsStep(at entryStart, b *Batch, status batchStatus, result
 
 // holdsStep returns the step that decides a batch's holds and releases.
 func (f *FSM) holdsStep(at entryStart, b *Batch, result *BatchResult) store.Step {
-	f.raiseTo(version.Holds)
-	return store.Step{
+	step := store.Step{
 		Index: f.index, Records: b.Records, Limits: b.Limits, Holds: b.Holds, Tick: at.tick, Outcomes: &result.Outcomes,
 	}
+	f.raiseVersion(KindHolds, &step)
+	return step
 }
 
 // appendOpenStep applies a leader's first command. If the log continues another one, a step records where that one ended.

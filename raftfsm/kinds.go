@@ -7,10 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/consumer"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
-	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -84,42 +80,4 @@ func (f *FSM) Kinds() Kinds {
 	k := make(Kinds)
 	maps.Copy(k, f.shown.Load().kinds)
 	return k
-}
-
-// traces has a function for each kind that not all versions know. It reports whether a state shows
-// that the kind is in use.
-var traces = map[Kind]func(*machine) bool{
-	KindConsumers: func(m *machine) bool { return !m.consumers.IsZero() },
-	KindRetries: func(m *machine) bool {
-		return slices.ContainsFunc(m.consumers.All(), func(c *consumer.Consumer) bool { return c.Tracks })
-	},
-	KindSchemas:  func(m *machine) bool { return len(m.schemas) > 0 },
-	KindErasures: func(m *machine) bool { return m.erasures.Index > 0 },
-	KindMeters:   func(m *machine) bool { return m.meters.Last > 0 },
-	KindFilters: func(m *machine) bool {
-		hasConditions := func(c *consumer.Consumer) bool { return len(c.Settings.Where) > 0 }
-		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) >= KindFilters }
-		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
-	},
-	KindHolds:    (*machine).usesHolds,
-	KindBalances: func(m *machine) bool { return slices.ContainsFunc(m.meters.All, (*meter.Meter).IsBalance) },
-	KindStatements: func(m *machine) bool {
-		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
-	},
-	KindFunctions:   func(m *machine) bool { return m.version >= version.Functions },
-	KindEras:        (*machine).usesEras,
-	KindThresholds:  func(m *machine) bool { return countWatched(m.meters) > 0 },
-	KindNoticeRules: func(m *machine) bool { return m.version >= version.NoticeRules },
-	KindChanges:     func(m *machine) bool { return m.version >= version.Changes },
-	KindJobs:        func(m *machine) bool { return m.version >= version.Jobs },
-}
-
-// Uses reports whether the state shows that a kind of command is in use. A node that doesn't know
-// the kind can't run with this state anyway. For kinds that leave no trace here, Uses returns false.
-func (f *FSM) Uses(kind Kind) bool {
-	if kind <= KindMixed {
-		return true // all versions know these kinds
-	}
-	isUsed, ok := traces[kind]
-	return ok && isUsed(&f.shown.Load().machine)
 }

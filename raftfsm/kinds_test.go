@@ -66,7 +66,7 @@ func TestWhichKindsTheStateUses(t *testing.T) {
 	requireUses(KindRetries)
 }
 
-// An operation that only raises one of the two would give other results after a restart.
+// If only one of the two were raised, a restart would change later results.
 func TestTheMachineAndItsStoreMustHaveTheSameVersion(t *testing.T) {
 	t.Parallel()
 	if !invariant.Enabled {
@@ -74,7 +74,7 @@ func TestTheMachineAndItsStoreMustHaveTheSameVersion(t *testing.T) {
 	}
 	r, h := newReplica(t), &history{}
 	defer r.close()
-	r.fsm.raiseTo(version.Holds)
+	r.fsm.version = version.Holds
 	require.PanicsWithValue(t, "the state machine has version 7, but its store has version 3",
 		func() { r.apply(h.members(nodeA)) })
 }

@@ -11,9 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/internal/invariant"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -63,10 +61,9 @@ type machine struct {
 	// isMeterReady is [store.Store.IsMeterReady]. Whatever makes a meter ready ends its transaction, so all nodes get the
 	// same result.
 	isMeterReady func(number uint32) bool
-	// version is [store.Store.Version], with the changes of the transaction in progress. No result depends on the
-	// versions before [version.Holds], so it needn't tell those apart.
+	// version is [store.Store.Version], with the changes of the transaction in progress.
 	//
-	// Invariant: otherwise, it equals the store's after each commit, or a restart would change later results.
+	// Invariant: it agrees with the store's after each commit (see checkVersion), or a restart would change later results.
 	version uint8
 	// eraStep collects what the entry in progress does to eras.
 	eraStep     store.EraStep
@@ -124,22 +121,6 @@ func (m *machine) mirror(s *store.Store) {
 	m.isMeterReady = s.IsMeterReady
 	m.version = s.Version()
 	m.keyHorizon = s.KeyHorizon
-}
-
-// raiseTo notes that the transaction in progress raises the store's version, unless that is higher already.
-func (m *machine) raiseTo(v uint8) { m.version = max(m.version, v) }
-
-func (m *machine) usesHolds() bool { return m.version >= version.Holds }
-func (m *machine) usesEras() bool  { return m.version >= version.Eras }
-
-// checkVersion panics if the machine and the store disagree about the version, in builds that check invariants.
-func (m *machine) checkVersion(s *store.Store) {
-	if !invariant.Enabled {
-		return
-	}
-	if stored := s.Version(); stored != m.version && max(stored, m.version) >= version.Holds {
-		panic(fmt.Sprintf("the state machine has version %d, but its store has version %d", m.version, stored))
-	}
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -109,13 +108,13 @@ func (d *draft) createMeter(o *Operation) {
 	}
 	if d.meters.Named(m.Name) != nil {
 		d.result = 0
+		d.hasNoEffect = true
 		return
 	}
 	if m.IsBalance() && d.usesEras() && !d.keyHorizon(m.Grants).IsZero() {
 		d.reject(ErrGrantsExpired)
 		return
 	}
-	d.raiseTo(version.ForMeter(m))
 	d.meters = d.meters.With(m)
 	if len(m.Aliases) > 0 {
 		d.useEras() // the version for aliases includes them

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -62,10 +61,10 @@ func (d *draft) changeMeter(o *Operation) {
 		return
 	}
 	if after == before {
+		d.hasNoEffect = true
 		return
 	}
-	d.raiseTo(version.Changes)
-	d.useEras() // that version includes them
+	d.useEras() // the version for changes includes them
 	d.replaceMeter(before, after)
 	d.step.Meters = append(d.step.Meters, store.MeterChange{Revise: &store.Revising{Meter: o.Subject, Change: change}})
 }

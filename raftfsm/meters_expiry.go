@@ -6,7 +6,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -53,7 +52,6 @@ func checkKeep(o *Operation) error {
 }
 
 func (d *draft) setKeep(o *Operation) {
-	d.raiseTo(version.Functions)
 	d.changeRetention(store.RetentionChange{Meter: o.Subject, Kind: store.SetKeep, Keep: o.keep()})
 }
 

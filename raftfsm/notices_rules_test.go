@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 )
 
 // setRules is NewSetThresholds for the old rules, or NewSetNewRules.
@@ -194,11 +193,11 @@ func TestTheNewRulesBeginWhenTheyAreSet(t *testing.T) {
 	w.noticesOf(t, allow(1, 1, 100, 10, 100), use(11, 11, 85))
 	w.book(t, "idle", allow(12, 12, 9, 0, 100))
 	w.operate(15, NewSetThresholds(1, walletThresholds))
-	require.EqualValues(t, version.Thresholds, w.store.Version())
+	require.EqualValues(t, 12, w.store.Version())
 	require.False(t, w.fsm.Uses(KindNoticeRules))
 
 	w.operate(20, NewSetNewRules(1, walletThresholds))
-	require.EqualValues(t, version.NoticeRules, w.store.Version())
+	require.EqualValues(t, 13, w.store.Version())
 	require.True(t, w.fsm.Uses(KindNoticeRules))
 	require.Empty(t, w.noticesOf(t, use(21, 21, 1)), "the customer was already beyond")
 

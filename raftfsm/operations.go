@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/consumer"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -200,6 +199,8 @@ type draft struct {
 	step store.Step
 	// consumerChange is nil until an operation concerns the consumers.
 	consumerChange *consumer.Change
+	// hasNoEffect is set by an operation that succeeds, but leaves everything as it is. It then raises no version.
+	hasNoEffect bool
 	// result is the result of the last operation that has one, and err the first rejection.
 	result uint64
 	err    error
@@ -215,15 +216,17 @@ func (m *machine) operate(operations []Operation, hasTopic func(string) bool) (r
 	// changes is modified in place.
 	d := draft{machine: *m, hasTopic: hasTopic}
 	d.changes = maps.Clone(m.changes)
+	used := KindMixed
 	for i := range operations {
-		operations[i].declaration().apply(&d, &operations[i])
+		o := &operations[i]
+		d.hasNoEffect = false
+		o.declaration().apply(&d, o)
+		// Housekeeping only tends what another operation has set up.
+		if !d.hasNoEffect && !o.isHousekeeping() {
+			used = max(used, o.Kind())
+		}
 	}
-	// Earlier versions would deliver or remove the wrong events, so they must not open the store.
-	d.step.Filters = kindOf(operations) == KindFilters
-	if kindOf(operations) == KindJobs {
-		d.step.Jobs = true
-		d.raiseTo(version.Jobs)
-	}
+	d.raiseVersion(used, &d.step)
 	// The limits apply to the result, so a batch can replace a token in a full list. All versions
 	// must give the same reason, so the order of these checks must never change.
 	switch {

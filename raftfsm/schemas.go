@@ -57,7 +57,6 @@ func (d *draft) applySchema(o *Operation) {
 	}
 	d.change(metaSchema+topic, d.schemas[topic])
 	d.schemasChanged = true
-	d.step.Extend = true // earlier versions would ignore the schema, so they must not open the store
 }
 
 // appendTo appends the schemas, sorted by topic, to the data for the digest: for each schema the

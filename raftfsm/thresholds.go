@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -91,8 +90,7 @@ func (d *draft) setThresholds(o *Operation) {
 		d.reject(errBadThresholds)
 		return
 	}
-	d.raiseTo(version.ForThresholds(after))
-	d.useEras() // that version includes them
+	d.useEras() // the version for thresholds includes them
 	d.replaceMeter(before, after)
 	d.step.Meters = append(d.step.Meters, store.MeterChange{SetThresholds: after})
 }

@@ -18,7 +18,7 @@ var ErrFormat = errors.New("unknown format version")
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 15
+//	 0  u8       version
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks

@@ -11,7 +11,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
@@ -21,7 +20,7 @@ import (
 // EraStep changes the eras of topics. Only the last step of a Write may have one, because all keys are looked up before
 // the first step.
 type EraStep struct {
-	// HasNewRules gives eras to the topics whose keys can now expire, and raises the store's version.
+	// HasNewRules gives eras to the topics whose keys can now expire. It needs the version for eras.
 	HasNewRules bool
 	Changes     []era.Change
 }
@@ -115,7 +114,6 @@ func (t *txn) addToEra(e stagedEvent, v *slot) {
 // changeEras applies a step's [EraStep].
 func (t *txn) changeEras(step *Step) error {
 	if step.Eras.HasNewRules {
-		t.applied.raiseTo(version.Eras)
 		for id := range t.topics.count() {
 			if topic := t.topics.current(id); topic.Eras == nil && step.Rule(topic.Name).KeepKeys > 0 {
 				t.topics.touch(id).Eras = era.Adopt(id, topic.Count, step.ProcessedAt)

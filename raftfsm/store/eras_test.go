@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
@@ -27,7 +28,7 @@ type eraScript struct {
 // threeEras has the events 1 to 100, 101 to 200 and 201 to 300 in one era each.
 func threeEras(t *testing.T, fs vfs.FS) eraScript {
 	s := eraScript{openStore(t, fs), t}
-	s.write(Step{Eras: EraStep{HasNewRules: true}})
+	s.write(Step{Version: version.Eras, Eras: EraStep{HasNewRules: true}})
 	s.publish(1, 100)
 	s.change(era.End, 0)
 	s.publish(101, 200)

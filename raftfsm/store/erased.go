@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
@@ -101,7 +100,6 @@ func (t *txn) erase(e *PurgeRequest) error {
 	t.erased = e.After.set
 	t.purge = e.Index
 	t.expectsMore = e.expectsMore()
-	t.applied.raiseTo(version.Extended)
 	for _, event := range e.added {
 		key := binary.BigEndian.AppendUint64([]byte{kindErased}, event.ID)
 		if err := t.batch.Set(key, binary.BigEndian.AppendUint32(nil, event.Topic), nil); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -293,17 +292,17 @@ func FuzzDecodeCurrent(f *testing.F) {
 }
 
 // Earlier programs refuse version 6, whether or not the store has meters.
-func TestAStepWithFiltersRaisesTheVersion(t *testing.T) {
+func TestAStepRaisesTheVersion(t *testing.T) {
 	t.Parallel()
 	s, err := Open(t.TempDir(), Options{})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
-	for i, step := range []Step{{Filters: true}, {}} {
+	for i, step := range []Step{{Version: 6}, {}} {
 		require.NoError(t, s.Write(RaftPosition{Index: uint64(i + 1), Term: 1}, []Step{step}, func() map[string][]byte { return nil }))
 		require.EqualValues(t, 6, s.applied.encode()[0])
 	}
 	for _, meters := range []uint64{0, 7} {
-		a := appliedState{raised: version.Filters, lastMeter: meters, meters: meters}
+		a := appliedState{raised: 6, lastMeter: meters, meters: meters}
 		decoded, err := decodeAppliedState(a.encode())
 		require.NoError(t, err)
 		require.Equal(t, a, decoded)

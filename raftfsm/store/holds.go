@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
@@ -128,7 +127,6 @@ func (s *Store) EarliestHolds() (func(topic string) (timestamp int64, isOpen boo
 
 // decideHolds places or releases the hold of each record of a batch, in order.
 func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
-	t.applied.raiseTo(version.Holds)
 	outcomes, batchLimits := make([]Outcome, len(events)), step.Limits
 	for i, e := range events {
 		v := &t.slots[e.slot]

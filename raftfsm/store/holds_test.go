@@ -24,7 +24,7 @@ func holding(topic, id string, now uint64, ttl uint32, customers ...string) Step
 	for range customers {
 		step.Holds = step.Holds.Append(meter.HolderOf("holder"), ttl)
 	}
-	step.Tick = now
+	step.Tick, step.Version = now, version.Holds
 	return step
 }
 

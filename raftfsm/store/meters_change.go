@@ -27,7 +27,6 @@ type Revising struct {
 
 // reviseMeter applies a change to the events after the current position.
 func (t *meterTxn) reviseMeter(r *Revising) error {
-	t.applied.raiseTo(version.Changes)
 	live := t.find(r.Meter)
 	changed, err := live.Changed(r.Change, t.applied.Unique)
 	if err != nil {

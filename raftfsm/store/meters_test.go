@@ -38,7 +38,19 @@ func spending(topic, id string, limit uint64, customers ...string) (step Step) {
 	return step
 }
 
-func changing(c MeterChange) Step { return Step{Meters: []MeterChange{c}} }
+func changing(c MeterChange) Step {
+	step := Step{Meters: []MeterChange{c}}
+	switch m := c.Create; { // as the state machine does
+	case m == nil:
+	case !m.IsClassic():
+		step.Version = 10
+	case m.Statements:
+		step.Version = 9
+	case m.IsBalance():
+		step.Version = 8
+	}
+	return step
+}
 
 // play applies a step as the next log entry, and returns its outcomes. Like the state machine, it requests
 // a purge of the rows that the step deletes.

@@ -12,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -63,7 +62,6 @@ func (t *meterTxn) changeRetention(c *RetentionChange) {
 	}
 	switch c.Kind {
 	case SetKeep:
-		t.applied.raiseTo(version.Functions)
 		m.Retention.Keep = c.Keep
 		m.Retention.IsPaused = false
 	case PauseKeep:

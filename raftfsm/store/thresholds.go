@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
-	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -27,7 +26,6 @@ func (s *Step) noticeTopics() (topics []string) {
 
 // setThresholds gives an existing meter the thresholds of the state machine's copy.
 func (t *meterTxn) setThresholds(m *meter.Meter) error {
-	t.applied.raiseTo(version.ForThresholds(m))
 	live := t.find(m.Number)
 	if err := t.deleteThresholds(live.Meter); err != nil {
 		return err

@@ -109,7 +109,7 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	w := newWallet(t, pinnedBalance)
 	leftOut := w.fsm.LeftOut()
-	var commands []string
+	var requests []any
 	for _, o := range []Operation{
 		NewChangeMeter(1, pinnedChanges[0]), NewRemoveMeter(1), NewChangeMeter(1, pinnedChanges[1]),
 		NewChangeMeter(1, oncelog.MeterChange{Topics: []string{"usage"}}), NewChangeMeter(1, pinnedChanges[2]), NewRemoveMeter(1),
@@ -117,16 +117,19 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 	} {
 		_ = w.try(o) // the first removal and the dropped topic are rejected
 		for _, c := range leftOut.Next(w.logs[len(w.logs)-1]).Changes {
-			commands = append(commands, strings.Join(c.Args, " "))
+			requests = append(requests, c.Request)
 		}
 	}
-	require.Equal(t, []string{
-		"meter change wallet --protect",
-		"meter change wallet --topic usage --topic batch --where org!=internal --alias usd=cost --alias usd=price",
-		"meter change wallet --where  --alias  --protect=false",
-		"meter remove wallet",
-		`meter create wallet --topic usage --sum usd --by org --zone UTC --grants grant --alias "usd=cost,net"`,
-	}, commands)
+	require.Equal(t, []any{
+		MeterChangeRequest{"wallet", pinnedChanges[0]},
+		MeterChangeRequest{"wallet", pinnedChanges[1]},
+		MeterChangeRequest{"wallet", pinnedChanges[2]},
+		MeterRemovalRequest{"wallet"},
+		oncelog.Meter{
+			Name: "wallet", Topics: []string{"usage"}, Sum: "usd", By: []string{"org"}, Zone: "UTC", Grants: "grant",
+			Aliases: []string{"usd=cost,net"},
+		},
+	}, requests)
 
 	var texts []string
 	for _, c := range w.fsm.ManualChanges()[1:4] {
@@ -137,9 +140,4 @@ func TestARestoreListsTheChangesThatItLeavesOut(t *testing.T) {
 		`change the meter "wallet" (topics, conditions, aliases) before you copy the events that followed`,
 		`change the meter "wallet" (conditions, aliases) before you copy the events that followed, and stop protecting it`,
 	}, texts)
-}
-
-func TestARepeatedMeterHasAWindowThatNodesAccept(t *testing.T) {
-	t.Parallel()
-	require.Contains(t, meterCommand(oncelog.Meter{Name: "m", Topics: []string{"a"}, Window: "2m", Keep: "30d"}), "120s")
 }

@@ -17,24 +17,8 @@ import (
 // The index isn't stored, and differs between nodes.
 func (f *FSM) LastChangeForChecks() uint64 { return f.shown.Load().lastChangeForChecks }
 
-// affectsChecks reports whether an operation may change what nodes check requests against. A new operation does, until
-// it's listed here.
-func (o Operation) affectsChecks() bool {
-	switch o.Code {
-	case PutConsumer, DeleteConsumer, TakeLanes, AckClaim, SeekConsumer, SkipClaims, PauseConsumer, RetryLetters:
-		return false
-	case TrimTopic, EraseEvents, ForgetRows, RemoveRows, ExpireHolds:
-		return false
-	// The last step of a backfill shows in checkedFacts, and dropsEra finds the changes that move the horizon of keys.
-	case BackfillMeter, ChangeEra:
-		return false
-	// This can happen every minute, and only concerns late events. So nodes compare these horizons themselves.
-	case AdvanceHorizon:
-		return false
-	default:
-		return true
-	}
-}
+// affectsChecks reports whether an operation may change what nodes check requests against.
+func (o Operation) affectsChecks() bool { return !o.has(keepsChecks) }
 
 // noteOperations must be called for the operations of the entry at an index.
 func (f *FSM) noteOperations(index uint64, operations []Operation) {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/google/uuid"
@@ -434,21 +433,4 @@ func decodeOperations(b *Batch, count uint32, content []byte) error {
 		return fmt.Errorf("%d operations where the header says %d", len(b.Operations), count)
 	}
 	return nil
-}
-
-// A TrimTopic with one of these subjects isn't a trim. No topic has these ids, so a version that doesn't know a subject
-// accepts the operation and changes nothing. That's why these operations have no codes of their own.
-const (
-	// timeSubject marks a [timeReport].
-	timeSubject = math.MaxInt32
-	// kindsSubject marks an entry of the record of kinds, see [EncodeKinds].
-	kindsSubject = timeSubject - 1
-)
-
-// declaration returns what an operation means. It's zero if this program doesn't know the code.
-func (o *Operation) declaration() declaration {
-	if o.Code == TrimTopic && o.Subject == timeSubject {
-		return timeCheckpointDeclaration
-	}
-	return declarations[o.Code]
 }

@@ -88,58 +88,39 @@ func kindOfTake(t *consumer.Take) Kind {
 	return 0
 }
 
-// decode returns the function that applies an operation on consumers, and sets its kind.
-func (o *Operation) decode() (apply func(*consumer.Change) (uint64, error), err error) {
-	switch o.Code {
-	case PutConsumer:
-		p, err := consumer.DecodePut(o.Argument)
-		o.kind = kindOfPut(&p)
-		return func(c *consumer.Change) (uint64, error) { return c.Put(&p) }, err
-	case DeleteConsumer:
-		d, err := consumer.DecodeDelete(o.Argument)
-		return func(c *consumer.Change) (uint64, error) { return c.Delete(&d) }, err
-	case TakeLanes:
-		t, err := consumer.DecodeTake(o.Argument)
-		o.kind = kindOfTake(&t)
-		return func(c *consumer.Change) (uint64, error) { return c.Take(&t) }, err
-	case AckClaim:
-		a, err := consumer.DecodeAck(o.Argument)
-		o.kind = kindOfAck(&a)
-		return func(c *consumer.Change) (uint64, error) { return c.Ack(&a) }, err
-	case SeekConsumer:
-		s, err := consumer.DecodeSeek(o.Argument)
-		return func(c *consumer.Change) (uint64, error) { return c.Seek(&s) }, err
-	case PauseConsumer:
-		p, err := consumer.DecodePause(o.Argument)
-		return func(c *consumer.Change) (uint64, error) { return c.Pause(&p) }, err
-	case RetryLetters:
-		r, err := consumer.DecodeRetry(o.Argument)
-		return func(c *consumer.Change) (uint64, error) { return c.Retry(&r) }, err
-	case SkipClaims:
-		if len(o.Argument) > 0 {
-			err = errors.New("it has an argument")
+// decodes returns the check of an operation on consumers. kindOf is nil unless some arguments need a later kind.
+func decodes[T any](decode func([]byte) (T, error), kindOf func(*T) Kind) func(*Operation) error {
+	return func(o *Operation) error {
+		argument, err := decode(o.Argument)
+		if err != nil {
+			return fmt.Errorf("operation %d on a consumer: %w", o.Code, err)
 		}
-		return func(c *consumer.Change) (uint64, error) { return c.Skip() }, err
-	default:
-		return nil, fmt.Errorf("operation %d is not on consumers", o.Code)
+		if kindOf != nil {
+			o.kind = kindOf(&argument)
+		}
+		return nil
 	}
 }
 
-func checkOnConsumers(o *Operation) error {
-	if _, err := o.decode(); err != nil {
-		return fmt.Errorf("operation %d on a consumer: %w", o.Code, err)
+// onConsumers returns the function that applies an operation on consumers.
+func onConsumers[T any](decode func([]byte) (T, error), apply func(*consumer.Change, *T) (uint64, error)) func(*draft, *Operation) {
+	return func(d *draft, o *Operation) {
+		argument, _ := decode(o.Argument) // check has accepted it
+		d.applyOnConsumers(func(c *consumer.Change) (uint64, error) { return apply(c, &argument) })
 	}
-	return nil
 }
 
-func (d *draft) applyOnConsumers(o *Operation) {
+func (d *draft) skipClaims(*Operation) {
+	d.applyOnConsumers((*consumer.Change).Skip)
+	d.repeatsClaims = false
+}
+
+func (d *draft) applyOnConsumers(apply func(*consumer.Change) (uint64, error)) {
 	change := d.changeConsumers()
 	if d.err == nil {
-		apply, _ := o.decode() // check has accepted the operation
 		d.result, d.err = apply(change)
 	}
 	d.consumers = change.State
-	d.repeatsClaims = d.repeatsClaims && o.Code != SkipClaims
 }
 
 // changeConsumers returns the change that all operations of the batch share.

@@ -86,12 +86,15 @@ func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 }
 
 // requestedErasure returns what a person has asked an EraseEvents to erase, for those who repeat it in another log.
-func (o *Operation) requestedErasure() ErasurePlan {
-	e, _ := decodeErasure(o.Argument) // check has accepted it
-	// Expired adds the dead letters and failing events that retention has removed. Nobody has named those, and the other
-	// log may still have them.
-	if e.Expired {
-		e.Events = slices.DeleteFunc(e.Events, isRemoved)
+func (o *Operation) requestedErasure() oncelog.Erasure {
+	plan, _ := decodeErasure(o.Argument) // check has accepted it
+	e := oncelog.Erasure{Expired: plan.Expired, Reason: plan.Reason}
+	for _, event := range plan.Events {
+		// Expired adds the dead letters and failing events that retention has removed. Nobody has named those, and the other
+		// log may still have them.
+		if !plan.Expired || !isRemoved(event) {
+			e.IDs = append(e.IDs, event.ID)
+		}
 	}
 	return e
 }

@@ -1,8 +1,6 @@
 package raftfsm
 
 import (
-	"slices"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -30,10 +28,9 @@ type LeftOutEntry struct {
 // LeftOutChange is a manual change. Unlike a [ManualChange], it's only for people who may read the backups.
 type LeftOutChange struct {
 	Text string
-	// Args are the arguments of the oncelog command that repeats the change in the restored log, and Input is its
-	// standard input. Args is empty if there is no such command.
-	Args  []string
-	Input string
+	// Request is what the person has asked for, such as an [oncelog.Erasure] or a [TokenRequest]. It's nil if the log lacks the
+	// facts for repeating that.
+	Request any
 }
 
 // LeftOut begins after the applied entry. The state machine must apply no more entries while the result is in use.
@@ -68,53 +65,34 @@ func (l *LeftOut) addBatch(e *LeftOutEntry, operations []Operation) {
 	last := ""
 	for i := range operations {
 		o := &operations[i]
-		text, erased := o.describe(l.meters)
-		e.LastErased = max(e.LastErased, erased)
-		if o.Code == TrimTopic && o.Subject != timeSubject {
-			e.LastTrimmed = max(e.LastTrimmed, o.trim().Last)
-		}
+		d := o.describe(l.meters, operations)
+		e.LastErased = max(e.LastErased, d.erased)
+		e.LastTrimmed = max(e.LastTrimmed, d.trimmed)
 		// One request to forget rows can take many operations.
-		if text == "" || text == last {
+		if d.text == "" || d.text == last {
 			continue
 		}
-		last = text
-		change := l.repeat(o, text, operations)
-		if !l.follow(o) {
+		last = d.text
+		if o.has(definesMeters) && !l.follow(o) {
 			continue
 		}
-		e.Changes = append(e.Changes, change)
-		e.Destroys = e.Destroys || slices.Contains([]OperationCode{EraseEvents, ForgetRows, RemoveMeter, SetRetention, SetKeep}, o.Code)
+		e.Changes = append(e.Changes, LeftOutChange{Text: d.text, Request: d.request})
+		e.Destroys = e.Destroys || o.has(destroys)
 	}
 }
 
-// follow keeps the meters up to date. It returns false for a definition that has created no meter, for a change
-// without an effect, and for what was rejected.
+// follow applies an operation to the meters. It returns false if the operation was rejected, or had no effect.
 func (l *LeftOut) follow(o *Operation) bool {
 	hasTopic := func(name string) bool { return l.newTopics[name] || l.store.HasTopic(name) }
 	d := draft{machine: machine{meters: l.meters}, hasTopic: hasTopic}
 	d.isMeterReady = func(uint32) bool { return true } // the proposer has checked that
-	switch o.Code {
-	case RemoveMeter:
-		if m := l.meters.Numbered(o.Subject); m != nil && m.Protected {
-			return false
-		}
-		l.meters = l.meters.Without(o.Subject)
-	case ChangeMeter:
-		d.changeMeter(o)
-		l.meters = d.meters
-		return len(d.step.Meters) > 0
-	case CreateMeter:
-		d.createMeter(o)
-		l.meters = d.meters
-		return d.result == 1
-	case SetThresholds, SetNewRules:
-		d.setThresholds(o)
-		if d.err != nil {
-			return false
-		}
-		l.meters = d.meters
-		l.newTopics[o.thresholds().Notices] = true
-	default:
+	o.declaration().apply(&d, o)
+	if d.err != nil || d.hasNoEffect {
+		return false
+	}
+	l.meters = d.meters
+	if m := l.meters.Numbered(o.Subject); m != nil && m.Thresholds != nil { // thresholds create their topic
+		l.newTopics[m.Thresholds.Topic] = true
 	}
 	return true
 }

@@ -2,7 +2,6 @@ package raftfsm
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/google/uuid"
@@ -23,8 +22,9 @@ func TestLeftOutTokensAndTrims(t *testing.T) {
 		NewTrim(store.Trim{Topic: timeSubject, Removed: store.Removed{Last: 9}}),
 	})
 	require.Len(t, e.Changes, 2)
-	require.Equal(t, "token create shop --can read --topic a* --rate 5 --expires 2030-01-01T00:00:00Z", strings.Join(e.Changes[0].Args, " "))
-	require.Equal(t, "token revoke 000000ff", strings.Join(e.Changes[1].Args, " "))
+	shop := TokenRequest{Name: "shop", Can: []string{"read"}, Topics: []string{"a*"}, Rate: 5, Expires: "2030-01-01T00:00:00Z"}
+	require.Equal(t, shop, e.Changes[0].Request)
+	require.Equal(t, RevocationRequest{Token: 255}, e.Changes[1].Request)
 	require.EqualValues(t, 7, e.LastTrimmed)
 	require.False(t, e.Destroys)
 }
@@ -35,21 +35,22 @@ func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing
 	t.Parallel()
 	removed := func(id uint64) store.ErasedEvent { return store.ErasedEvent{ID: id, Topic: store.RemovedTopic} }
 	for name, c := range map[string]struct {
-		plan          ErasurePlan
-		command, text string
-		position      uint64
+		plan     ErasurePlan
+		ids      []uint64
+		text     string
+		position uint64
 	}{
 		"only dead letters": {
-			plan:    ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), removed(2), removed(3)}},
-			command: "erase --expired", text: "erase the remains of expired events",
+			plan: ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), removed(2), removed(3)}},
+			text: "erase the remains of expired events",
 		},
 		"a stored event too": {
-			plan:    ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), {ID: 2}, removed(3)}},
-			command: "erase 2 --expired", text: "erase the event at position 2, and the remains of expired events", position: 2,
+			plan: ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), {ID: 2}, removed(3)}},
+			ids:  []uint64{2}, text: "erase the event at position 2, and the remains of expired events", position: 2,
 		},
 		"removed events that a person has named": {
-			plan:    ErasurePlan{Events: []store.ErasedEvent{removed(1), {ID: 2}}},
-			command: "erase 1-2", text: "erase the events at positions 1-2", position: 2,
+			plan: ErasurePlan{Events: []store.ErasedEvent{removed(1), {ID: 2}}},
+			ids:  []uint64{1, 2}, text: "erase the events at positions 1-2", position: 2,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -64,7 +65,7 @@ func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing
 			erasure := h.command(EncodeOperations(operationsOf(nodeA, 1, 2, 1, NewErasure(c.plan))))
 
 			restored := r.fsm.LeftOut().Next(erasure)
-			assert.Equal(t, c.command, strings.Join(restored.Changes[0].Args, " "), "the command after a restore")
+			assert.Equal(t, oncelog.Erasure{IDs: c.ids, Expired: c.plan.Expired}, restored.Changes[0].Request, "the request after a restore")
 			assert.Equal(t, c.text, restored.Changes[0].Text, "the text after a restore")
 			assert.Equal(t, c.position, restored.LastErased, "what a restore warns of")
 			assert.Equal(t, []string{c.text}, r.fsm.ManualChangesIn(erasure), "the text for another log's backups")

@@ -41,8 +41,7 @@ func TestManualChangesSayHowToRepeatThem(t *testing.T) {
 		`remove the consumer "mailer"`:                      NewDeleteConsumer(consumer.Delete{Name: "mailer"}),
 		"":                                                  NewTrim(store.Trim{}),
 	} {
-		text, _ := o.describe(meter.Set{})
-		require.Equal(t, want, text)
+		require.Equal(t, want, o.describe(meter.Set{}, nil).text)
 	}
 }
 

@@ -109,7 +109,7 @@ func TestARestoreListsTheThresholdsThatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	s := newExpiryScript(t)
 	leftOut := s.fsm.LeftOut()
-	var commands []string
+	var requests []any
 	for _, o := range []Operation{
 		NewSetThresholds(1, oncelog.Thresholds{Notices: "grant", Percent: []string{"80", "95"}, Of: "quota"}),
 		NewSetThresholds(1, oncelog.Thresholds{}),
@@ -119,12 +119,13 @@ func TestARestoreListsTheThresholdsThatItLeavesOut(t *testing.T) {
 		command := s.operation(o)
 		Stamp(command, 1)
 		for _, c := range leftOut.Next(s.h.command(command)).Changes {
-			commands = append(commands, strings.Join(c.Args, " "))
+			requests = append(requests, c.Request)
 		}
 	}
-	require.Equal(t, []string{
-		"meter thresholds rpm --notices grant --percent 80 --percent 95 --of quota", "meter thresholds rpm --off",
-	}, commands)
+	require.Equal(t, []any{
+		ThresholdsRequest{Meter: "rpm", Thresholds: oncelog.Thresholds{Notices: "grant", Percent: []string{"80", "95"}, Of: "quota"}},
+		ThresholdsRequest{Meter: "rpm"},
+	}, requests)
 }
 
 func TestARestoreListsTheNewRulesThatItLeavesOut(t *testing.T) {
@@ -136,5 +137,5 @@ func TestARestoreListsTheNewRulesThatItLeavesOut(t *testing.T) {
 	changes := leftOut.Next(w.logs[len(w.logs)-1]).Changes
 	require.Len(t, changes, 1)
 	require.Contains(t, changes[0].Text, "with the new rules")
-	require.Equal(t, "meter thresholds wallet --notices billing --percent 80 --balance 5 --new-rules", strings.Join(changes[0].Args, " "))
+	require.Equal(t, ThresholdsRequest{Meter: "wallet", Thresholds: walletThresholds, NewRules: true}, changes[0].Request)
 }

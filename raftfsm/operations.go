@@ -22,110 +22,6 @@ type Operation struct {
 	kind Kind
 }
 
-// OperationCode is the kind of an operation. A node stops at a code that it doesn't know.
-type OperationCode uint8
-
-// Operations on durable consumers have no Subject. Package consumer defines their arguments.
-const (
-	PutConsumer OperationCode = 1 + iota
-	DeleteConsumer
-	TakeLanes
-	AckClaim
-	SeekConsumer
-)
-
-const (
-	// SetRetention sets or removes a retention rule, see [NewRetention].
-	SetRetention OperationCode = 6
-	// TrimTopic removes the oldest events of the topic Subject, see [NewTrim]. The code also
-	// carries time checkpoints, see [NewTimeCheckpoint].
-	TrimTopic OperationCode = 7
-	// PutToken adds or replaces the token Subject. Argument is the token's data, which has up to
-	// [MaxTokenBytes].
-	PutToken OperationCode = 8
-	// RemoveToken removes the token Subject if it exists.
-	RemoveToken OperationCode = 9
-	// SkipClaims makes the claim numbers jump ahead, see [FSM.RepeatsClaims].
-	SkipClaims OperationCode = 10
-	// SetSchema sets or removes the schema of a topic, see [NewSchema].
-	SetSchema OperationCode = 11
-	// EraseEvents erases events, see [NewErasure].
-	EraseEvents OperationCode = 12
-	// CreateMeter creates a meter, see [NewCreateMeter].
-	CreateMeter OperationCode = 13
-	// RemoveMeter removes the meter Subject, unless it's protected.
-	RemoveMeter OperationCode = 14
-	// ForgetRows removes rows of the meter Subject, see [NewForgetRows].
-	ForgetRows OperationCode = 15
-	// BackfillMeter makes the meter Subject count earlier events, see [NewBackfillMeter].
-	BackfillMeter OperationCode = 16
-	// ExpireHolds only brings the log's own time into the log, see [NewExpireHolds].
-	ExpireHolds OperationCode = 17
-	// SetKeep sets how long the meter Subject keeps its rows, see [NewSetKeep].
-	SetKeep OperationCode = 18
-	// AdvanceHorizon hides old rows of the meter Subject, see [NewAdvanceHorizon].
-	AdvanceHorizon OperationCode = 19
-	// RemoveRows removes hidden rows of the meter Subject, see [NewRemoveRows].
-	RemoveRows OperationCode = 20
-	// ChangeEra ends, surveys or drops an era of a topic's keys, see [FSM.PlanEras].
-	ChangeEra OperationCode = 21
-	// SetThresholds sets or removes the thresholds of the meter Subject, see [NewSetThresholds].
-	SetThresholds OperationCode = 22
-	// SetNewRules is SetThresholds for a balance that gets the new rules, see [NewSetNewRules].
-	SetNewRules OperationCode = 23
-	// ChangeMeter changes or protects the meter Subject, see [NewChangeMeter].
-	ChangeMeter OperationCode = 24
-	// PauseConsumer pauses or resumes a durable consumer, see [NewPauseConsumer].
-	PauseConsumer OperationCode = 25
-	// RetryLetters gives dead letters back to the workers, see [NewRetryLetters].
-	RetryLetters OperationCode = 26
-)
-
-// declaration contains everything that the codec and the state machine know about an operation.
-type declaration struct {
-	// kind is the earliest kind of command that can contain the operation.
-	kind Kind
-	// check returns an error if the argument is malformed. It runs whenever a command is decoded.
-	check func(*Operation) error
-	// apply applies an operation that check has accepted.
-	apply func(*draft, *Operation)
-	// hasResult means that apply sets the draft's result, which the proposer then receives.
-	hasResult bool
-}
-
-// declarations declares each operation. A new one needs a code above, and a row here.
-var declarations = map[OperationCode]declaration{
-	PutConsumer:    {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
-	DeleteConsumer: {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
-	TakeLanes:      {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
-	AckClaim:       {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
-	SeekConsumer:   {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
-	SetRetention:   {KindMixed, checkRule, (*draft).applyRule, false},
-	TrimTopic:      {KindMixed, hasLength(trimBytes, trimBytes), (*draft).applyTrim, false},
-	PutToken:       {KindMixed, hasLength(1, MaxTokenBytes), (*draft).putToken, false},
-	RemoveToken:    {KindMixed, hasLength(0, 0), (*draft).removeToken, false},
-	SkipClaims:     {KindRetries, checkOnConsumers, (*draft).applyOnConsumers, true},
-	SetSchema:      {KindSchemas, checkSchema, (*draft).applySchema, false},
-	EraseEvents:    {KindErasures, checkErasure, (*draft).applyErasure, true},
-	CreateMeter:    {KindMeters, checkMeter, (*draft).createMeter, true},
-	RemoveMeter:    {KindMeters, hasLength(0, 0), (*draft).removeMeter, false},
-	ForgetRows:     {KindMeters, checkForgetRows, (*draft).forgetRows, false},
-	BackfillMeter:  {KindMeters, hasLength(backfillBytes, backfillBytes), (*draft).backfillMeter, false},
-	ExpireHolds:    {KindHolds, hasLength(0, 0), func(*draft, *Operation) {}, false},
-	SetKeep:        {KindFunctions, checkKeep, (*draft).setKeep, false},
-	AdvanceHorizon: {KindFunctions, hasLength(horizonBytes, horizonBytes), (*draft).advanceHorizon, false},
-	RemoveRows:     {KindFunctions, hasLength(1, MaxCommandBytes), (*draft).removeRows, false},
-	ChangeEra:      {KindEras, checkEraChange, (*draft).changeEra, false},
-	SetThresholds:  {KindThresholds, checkThresholds, (*draft).setThresholds, false},
-	SetNewRules:    {KindNoticeRules, checkThresholds, (*draft).setThresholds, false},
-	ChangeMeter:    {KindChanges, checkMeterChange, (*draft).changeMeter, false},
-	PauseConsumer:  {KindJobs, checkOnConsumers, (*draft).applyOnConsumers, true},
-	RetryLetters:   {KindJobs, checkOnConsumers, (*draft).applyOnConsumers, true},
-}
-
-// timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
-var timeCheckpointDeclaration = declaration{KindMixed, hasLength(trimBytes, trimBytes), (*draft).recordTime, false}
-
 // hasLength returns a check that accepts any argument with a length in a range.
 func hasLength(least, most int) func(*Operation) error {
 	return func(o *Operation) error {
@@ -149,7 +45,10 @@ func (o *Operation) check() error {
 	return d.check(o)
 }
 
-func (o Operation) hasResult() bool { return o.declaration().hasResult }
+// has reports whether the operation's declaration has a trait.
+func (o *Operation) has(t traits) bool { return o.declaration().traits&t != 0 }
+
+func (o Operation) hasResult() bool { return o.has(returnsResult) }
 
 // kindOf returns the earliest kind of command that can contain the operations.
 func kindOf(operations []Operation) Kind {
@@ -222,7 +121,7 @@ func (m *machine) operate(operations []Operation, hasTopic func(string) bool) (r
 		d.hasNoEffect = false
 		o.declaration().apply(&d, o)
 		// Housekeeping only tends what another operation has set up.
-		if !d.hasNoEffect && !o.isHousekeeping() {
+		if !d.hasNoEffect && !o.has(housekeeping) {
 			used = max(used, o.Kind())
 		}
 	}

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -67,6 +68,16 @@ func (f *FSM) NewPurge() Operation {
 	return NewAckClaim(consumer.Ack{Steps: []consumer.Step{{Failed: f.store.Erased().First(), Reason: "purge"}}})
 }
 
+// isPurgeAck and isPurgeNote recognize the two results of NewPurge.
+func isPurgeAck(o *Operation) bool {
+	ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it
+	return ack.Name == ""
+}
+
+func isPurgeNote(o *Operation) bool {
+	return bytes.Equal(o.Argument, NewErasureNote(routineNote, "", "").Argument)
+}
+
 // Carries reports whether an applied entry may contain something that is erased by now. A purge
 // can keep the entries at the end of the Raft log for which it returns false.
 func (f *FSM) Carries(entry *raft.Log) (bool, error) {
@@ -91,12 +102,15 @@ func (f *FSM) Carries(entry *raft.Log) (bool, error) {
 // mayCarry is Carries for an operation. If an operation purges something that isn't in the set of
 // erased events, any earlier entry may contain that. The operation then stands for all of them.
 func (m *machine) mayCarry(o Operation) bool {
-	if o.Code == ForgetRows || o.Code == RemoveMeter {
-		return true // a refused event is only in the Raft log
-	}
-	if o.Code != EraseEvents {
-		return m.quotesErased(o)
-	}
+	mayCarry := o.declaration().mayCarry
+	return mayCarry != nil && mayCarry(m, o)
+}
+
+// erasesRefused is mayCarry for an operation that deletes rows. A refused event of those rows is only in the Raft log.
+func erasesRefused(*machine, Operation) bool { return true }
+
+// erasesUnlisted is mayCarry for an erasure.
+func erasesUnlisted(_ *machine, o Operation) bool {
 	plan, _ := decodeErasure(o.Argument) // check has accepted it
 	return plan.Expired || len(plan.Events) == 0 || slices.ContainsFunc(plan.Events, isRemoved)
 }

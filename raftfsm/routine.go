@@ -39,24 +39,7 @@ func IsRoutineExcept(entry *raft.Log, mark Operation) bool {
 	return true
 }
 
-func (o *Operation) isHousekeeping() bool {
-	switch o.Code {
-	// A checkpoint of time has the code of a trim.
-	case TrimTopic, SkipClaims, BackfillMeter, ExpireHolds, AdvanceHorizon, RemoveRows, ChangeEra:
-		return true
-	default:
-		return false
-	}
-}
-
 func (o *Operation) isRoutine() bool {
-	switch o.Code {
-	case AckClaim: // see NewPurge
-		ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it
-		return ack.Name == ""
-	case EraseEvents:
-		return bytes.Equal(o.Argument, NewErasureNote(routineNote, "", "").Argument)
-	default:
-		return o.isHousekeeping()
-	}
+	isRoutine := o.declaration().isRoutine
+	return o.has(housekeeping) || isRoutine != nil && isRoutine(o)
 }

@@ -3,21 +3,8 @@ package archive
 import (
 	"fmt"
 
-	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/raftfsm"
 )
-
-// commandOf returns the line for a shell that repeats a change, or "".
-func commandOf(c raftfsm.LeftOutChange) string {
-	if len(c.Args) == 0 {
-		return ""
-	}
-	command := "oncelog " + shellwords.Join(c.Args)
-	if c.Input == "" {
-		return command
-	}
-	return "printf %s " + shellwords.Quote(c.Input) + " | " + command
-}
 
 // removals finds the events that an undo would lose: they were stored after the restored moment, and the old
 // cluster has removed them since.

@@ -224,7 +224,9 @@ func (r *restore) listLeftOut(ctx context.Context, entries *entryReader, meters 
 			firstEvent = at
 		}
 		for _, c := range e.Changes {
-			r.result.LeftOut = append(r.result.LeftOut, Change{Entry: entry.Index, At: at, Text: c.Text, Command: commandOf(c)})
+			change := spell(c, r.result.Position)
+			change.Entry, change.At = entry.Index, at
+			r.result.LeftOut = append(r.result.LeftOut, change)
 		}
 	})
 	r.result.Warnings = append(r.result.Warnings, removed.warnings()...)

@@ -1,68 +1,66 @@
-package raftfsm
+package archive
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/consumer"
-	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/store"
+	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// repeat adds the command to the text of an operation in a batch.
-func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutChange {
-	c := LeftOutChange{Text: text}
-	switch o.Code { // check has accepted the argument, so decoding can't fail
-	case EraseEvents:
-		c.Args = eraseCommand(o.requestedErasure(), l.store.LastID())
-	case PutToken:
-		c.Args = tokenCommand(o.Argument)
-	case RemoveToken:
-		c.Args = commandLine("token revoke", nil, fmt.Sprintf("%08x", o.Subject))
-	case SetSchema:
-		topic, document, _ := decodeSchema(o.Argument)
-		c.Args = commandLine("schema remove", nil, topic)
-		if len(document) > 0 {
-			c.Args = commandLine("schema set", nil, topic, "-")
-			c.Input = string(document)
-		}
-	case SetRetention:
-		rule, _, _ := decodeRule(o.Argument)
-		c.Args = ruleCommand(rule)
-	case CreateMeter:
-		m, _ := meter.Decode(0, o.Argument)
-		c.Args = meterCommand(m.Meter)
-	case RemoveMeter:
-		if m := l.meters.Numbered(o.Subject); m != nil {
-			c.Args = commandLine("meter remove", nil, m.Name)
-		}
-	case ChangeMeter:
-		if m := l.meters.Numbered(o.Subject); m != nil {
-			c.Args = commandLine("meter change", changeFlags(o.meterChange()), m.Name)
-		}
-	case SetKeep:
-		if m := l.meters.Numbered(o.Subject); m != nil {
-			c.Args = commandLine("meter keep", nil, m.Name, o.keepText())
-		}
-	case SetThresholds, SetNewRules:
-		if m := l.meters.Numbered(o.Subject); m != nil {
-			c.Args = commandLine("meter thresholds", thresholdFlags(o), m.Name)
-		}
-	case ForgetRows:
-		c.Args = forgetCommand(l.meters.Numbered(o.Subject), batch)
-		if c.Args != nil {
-			c.Text += "; fill in VALUE, which the log doesn't keep"
-		}
-	case DeleteConsumer:
-		d, _ := consumer.DecodeDelete(o.Argument)
-		c.Args = commandLine("consumers remove", nil, d.Name)
-	default:
+// This file spells the commands that a restore prints for the changes that it leaves out.
+
+// spell returns a change with the line for a shell that repeats it, if there is one. last is the last restored position.
+func spell(c raftfsm.LeftOutChange, last uint64) Change {
+	args := argumentsFor(c.Request, last)
+	if args == nil {
+		return Change{Text: c.Text}
 	}
-	return c
+	change := Change{Text: c.Text, Command: "oncelog " + shellwords.Join(args)}
+	if r, ok := c.Request.(raftfsm.SchemaRequest); ok && r.Document != "" {
+		change.Command = "printf %s " + shellwords.Quote(r.Document) + " | " + change.Command
+	}
+	if _, ok := c.Request.(raftfsm.ForgetRequest); ok {
+		change.Text += "; fill in VALUE, which the log doesn't keep"
+	}
+	return change
+}
+
+func argumentsFor(request any, last uint64) []string {
+	switch r := request.(type) {
+	case oncelog.Erasure:
+		return eraseCommand(r, last)
+	case raftfsm.TokenRequest:
+		flags := slices.Concat(flagFor("can", r.Can...), listFlag("topic", r.Topics), flagFor("rate", r.Rate), flagFor("expires", r.Expires))
+		return commandLine("token create", flags, r.Name)
+	case raftfsm.RevocationRequest:
+		return commandLine("token revoke", nil, fmt.Sprintf("%08x", r.Token))
+	case raftfsm.SchemaRequest:
+		if r.Document == "" {
+			return commandLine("schema remove", nil, r.Topic)
+		}
+		return commandLine("schema set", nil, r.Topic, "-")
+	case oncelog.RetentionRule:
+		return ruleCommand(r)
+	case oncelog.Meter:
+		return meterCommand(r)
+	case raftfsm.MeterRemovalRequest:
+		return commandLine("meter remove", nil, r.Meter)
+	case raftfsm.MeterChangeRequest:
+		return commandLine("meter change", changeFlags(r.MeterChange), r.Meter)
+	case raftfsm.KeepRequest:
+		return commandLine("meter keep", nil, r.Meter, r.Keep)
+	case raftfsm.ThresholdsRequest:
+		return commandLine("meter thresholds", thresholdFlags(r), r.Meter)
+	case raftfsm.ForgetRequest:
+		return forgetCommand(r)
+	case raftfsm.ConsumerRemovalRequest:
+		return commandLine("consumers remove", nil, r.Consumer)
+	}
+	return nil
 }
 
 func commandLine(command string, flags []string, names ...string) []string {
@@ -95,8 +93,8 @@ func listFlag(name string, items []string) (words []string) {
 }
 
 // eraseCommand leaves out the positions after the restored log's last one, because other events will get them.
-func eraseCommand(e ErasurePlan, last uint64) []string {
-	restored := slices.DeleteFunc(e.Events, func(event store.ErasedEvent) bool { return event.ID > last })
+func eraseCommand(e oncelog.Erasure, last uint64) []string {
+	restored := slices.DeleteFunc(slices.Clone(e.IDs), func(id uint64) bool { return id > last })
 	if len(restored) == 0 && !e.Expired {
 		return nil
 	}
@@ -104,20 +102,7 @@ func eraseCommand(e ErasurePlan, last uint64) []string {
 	if e.Expired {
 		flags = append(flags, "--expired")
 	}
-	return commandLine("erase", flags, rangesOf(restored, len(restored))...)
-}
-
-func tokenCommand(data []byte) []string {
-	var t struct {
-		Name, Expires string
-		Can, Topics   []string
-		Rate          int
-	}
-	if json.Unmarshal(data, &t) != nil {
-		return nil
-	}
-	flags := slices.Concat(flagFor("can", t.Can...), listFlag("topic", t.Topics), flagFor("rate", t.Rate), flagFor("expires", t.Expires))
-	return commandLine("token create", flags, t.Name)
+	return commandLine("erase", flags, raftfsm.RangesOf(restored)...)
 }
 
 func ruleCommand(r oncelog.RetentionRule) []string {
@@ -169,33 +154,22 @@ func changeFlags(c oncelog.MeterChange) []string {
 	return append(flags, "--protect=false")
 }
 
-func thresholdFlags(o *Operation) []string {
-	t := o.thresholds()
+func thresholdFlags(t raftfsm.ThresholdsRequest) []string {
 	if t.IsZero() {
 		return []string{"--off"}
 	}
 	flags := slices.Concat(flagFor("notices", t.Notices), flagFor("percent", t.Percent...), flagFor("total", t.Total...),
 		flagFor("balance", t.Balance...), flagFor("of", t.Of))
-	if o.Code == SetNewRules { // the restored log may have the same values with the old rules
+	if t.NewRules { // the restored log may have the same values with the old rules
 		flags = append(flags, "--new-rules")
 	}
 	return flags
 }
 
-// forgetCommand needs the last batch of a request, which ends with a [NewScope] and a [NewErasureNote].
-func forgetCommand(m *meter.Meter, batch []Operation) []string {
-	n := len(batch)
-	if m == nil || n < 2 || batch[n-2].Code != ForgetRows || batch[n-1].Code != EraseEvents {
-		return nil
-	}
+func forgetCommand(r raftfsm.ForgetRequest) []string {
 	var flags []string
-	for _, field := range scopeOfRows(m, append(meter.PrefixOf(m.Number), batch[n-2].Argument...)).Fields {
+	for _, field := range r.Fields {
 		flags = append(flags, "--where", field+"=VALUE")
 	}
-	if flags == nil {
-		return nil
-	}
-	note, _ := decodeErasure(batch[n-1].Argument)
-	_, reason, _ := strings.Cut(note.Reason, "; ")
-	return commandLine("meter forget", append(flags, flagFor("reason", reason)...), m.Name)
+	return commandLine("meter forget", append(flags, flagFor("reason", r.Reason)...), r.Meter)
 }

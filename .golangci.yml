@@ -44,6 +44,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/raftfsm/**.go", "!$test"]
           allow:
+            - github.com/oncelog/oncelog/internal/durable
             - github.com/oncelog/oncelog/internal/invariant
             - github.com/oncelog/oncelog/internal/patience
             - github.com/oncelog/oncelog/raftfsm
@@ -79,6 +80,7 @@ linters:
           allow:
             - github.com/oncelog/oncelog/httpapi/access
             - github.com/oncelog/oncelog/httpapi/wire
+            - github.com/oncelog/oncelog/internal/durable
             - github.com/oncelog/oncelog/internal/english
             - github.com/oncelog/oncelog/internal/health
             - github.com/oncelog/oncelog/internal/invariant
@@ -141,6 +143,7 @@ linters:
           allow:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/internal/durable
             - github.com/oncelog/oncelog/internal/english
             - github.com/oncelog/oncelog/internal/sleep
             - github.com/oncelog/oncelog/internal/textfile

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -64,7 +65,7 @@ func awaitReleased(t *testing.T, dir string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		_, lock, err := datadir.OpenStopped(dir)
-		return err == nil && datadir.Release(lock) == nil
+		return err == nil && durable.Release(lock) == nil
 	}, time.Minute, 10*time.Millisecond, "the failed node lets go of its directory")
 }
 

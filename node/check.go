@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/transport"
@@ -79,7 +80,7 @@ func Verify(
 	if err != nil {
 		return v, err
 	}
-	defer func() { err = errors.Join(err, datadir.Release(lock)) }()
+	defer func() { err = errors.Join(err, durable.Release(lock)) }()
 	v.NodeID = own.NodeID
 	v.Name = own.Name
 	v.Cluster = own.ClusterID

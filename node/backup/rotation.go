@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 const (
@@ -60,7 +60,7 @@ type Rotated struct {
 // OpenRotation locks a directory until Close, and creates it if necessary. It removes the incomplete
 // file that a killed process has left. The error is an [ErrBusy] if the directory is locked.
 func OpenRotation(dir string) (*Rotation, error) {
-	if err := datadir.MakeDir(dir); err != nil {
+	if err := durable.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
@@ -68,7 +68,7 @@ func OpenRotation(dir string) (*Rotation, error) {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	r := &Rotation{dir: dir, lock: lock}
-	err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	err = durable.TryLock(lock)
 	switch {
 	case errors.Is(err, syscall.EWOULDBLOCK):
 		err = fmt.Errorf("%w in %s; wait until it has ended", ErrBusy, dir)
@@ -84,11 +84,7 @@ func OpenRotation(dir string) (*Rotation, error) {
 }
 
 // Close unlocks the directory.
-func (r *Rotation) Close() error {
-	// Closing isn't enough while a child process that is just starting shares the open file.
-	_ = syscall.Flock(int(r.lock.Fd()), syscall.LOCK_UN)
-	return r.lock.Close()
-}
+func (r *Rotation) Close() error { return durable.Release(r.lock) }
 
 // Add saves the backup in content as [Save] does, and names it after now.
 func (r *Rotation) Add(ctx context.Context, content io.Reader, now time.Time) (Rotated, error) {
@@ -96,7 +92,7 @@ func (r *Rotation) Add(ctx context.Context, content io.Reader, now time.Time) (R
 	// The name is listed before the file exists, so a crash can't leave a file that nobody removes.
 	// The next OpenRotation drops the names of files that don't exist, whatever the reason.
 	list := strings.Join(append(slices.Clip(r.names), name), "\n") + "\n"
-	if err := datadir.ReplaceFile(r.path(listFile), []byte(list)); err != nil {
+	if err := durable.ReplaceFile(r.path(listFile), []byte(list)); err != nil {
 		return Rotated{}, fmt.Errorf("backup: %w", err)
 	}
 	info, size, err := Save(ctx, r.path(name), content)

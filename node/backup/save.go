@@ -12,13 +12,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -251,7 +250,7 @@ func Save(ctx context.Context, path string, r io.Reader) (info Info, size int64,
 	if err != nil {
 		return info, 0, err
 	}
-	if err := errors.Join(f.Close(), rename(partial.Name(), path), datadir.SyncDir(dir)); err != nil {
+	if err := errors.Join(f.Close(), rename(partial.Name(), path), durable.SyncDir(dir)); err != nil {
 		return info, 0, fmt.Errorf("backup: %w", err)
 	}
 	return f.Info, f.Size, nil
@@ -270,7 +269,7 @@ func createPartial(path string) (*os.File, error) {
 		}
 		// On file systems without locks, such as some network disks, no other process removes the
 		// file.
-		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX)
+		_ = durable.Lock(f)
 		if _, err := os.Lstat(f.Name()); !errors.Is(err, fs.ErrNotExist) {
 			return f, nil
 		}
@@ -306,7 +305,7 @@ func removeUnlocked(path string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := durable.TryLock(f); err != nil {
 		return nil
 	}
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {

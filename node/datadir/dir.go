@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // These errors mean that a node can't use a directory.
@@ -44,7 +45,7 @@ type Dir struct {
 // Open locks the data directory of the node called name and counts this run. It creates the
 // directory if necessary, and a new identity if the directory is empty.
 func Open(dir, name string) (*Dir, error) {
-	if err := MakeDir(dir); err != nil {
+	if err := durable.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := checkOwner(dir); err != nil {
@@ -59,7 +60,7 @@ func Open(dir, name string) (*Dir, error) {
 	}
 	d := &Dir{path: filepath.Join(dir, IdentityFile), lock: lock}
 	if err := d.load(name); err != nil {
-		return nil, errors.Join(err, Release(lock))
+		return nil, errors.Join(err, durable.Release(lock))
 	}
 	return d, nil
 }
@@ -121,7 +122,7 @@ func checkContents(dir string) error {
 }
 
 // OpenStopped locks the directory of a stopped node and returns its identity. It changes nothing,
-// and needs no write permission. The caller must pass the lock to [Release].
+// and needs no write permission. The caller must pass the lock to [durable.Release].
 func OpenStopped(dir string) (own Identity, lock *os.File, err error) {
 	if own, err = readIdentity(filepath.Join(dir, IdentityFile)); err != nil {
 		return own, nil, err
@@ -140,18 +141,11 @@ func openLock(dir string, flag int) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := durable.TryLock(f); err != nil {
 		_ = f.Close()
 		return nil, fmt.Errorf("%w: %s", ErrInUse, dir)
 	}
 	return f, nil
-}
-
-// Release unlocks a file and closes it. Closing isn't enough: a child process that another goroutine has
-// just forked shares the open file, and would keep the lock until it starts its program.
-func Release(lock *os.File) error {
-	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_UN) // if this fails, the lock still ends with the file
-	return lock.Close()
 }
 
 // Announce records the addresses that this node listens on, for [Announced].
@@ -213,7 +207,7 @@ func (d *Dir) Update(change func(*Identity)) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := ReplaceFile(d.path, data); err != nil {
+	if err := durable.ReplaceFile(d.path, data); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
 	d.state.Store(&next)
@@ -321,5 +315,5 @@ func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.isClosed = true
-	return Release(d.lock)
+	return durable.Release(d.lock)
 }

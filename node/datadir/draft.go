@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // draftFile marks the directory of a [Draft].
@@ -34,7 +36,7 @@ type Draft struct {
 // with Finish or Discard.
 func Create(dir string) (*Draft, error) {
 	made := isAbsent(dir)
-	if err := MakeDir(dir); err != nil {
+	if err := durable.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := checkOwner(dir); err != nil {
@@ -49,7 +51,7 @@ func Create(dir string) (*Draft, error) {
 	}
 	// Another process may have filled the directory before it was locked.
 	if err := checkEmpty(dir); err != nil {
-		return nil, errors.Join(err, Release(lock))
+		return nil, errors.Join(err, durable.Release(lock))
 	}
 	d := &Draft{path: dir, lock: lock, made: made}
 	if err := markDraft(dir); err != nil {
@@ -90,20 +92,20 @@ func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) er
 	if err := os.Remove(filepath.Join(d.path, draftFile)); err != nil {
 		return err
 	}
-	return Release(d.lock)
+	return durable.Release(d.lock)
 }
 
 // Discard removes everything that was written, and the directory itself if Create created it.
 func (d *Draft) Discard() error {
 	names, err := contents(d.path)
 	// draftFile goes after the data, so that the restore can be repeated if this is interrupted.
-	for _, name := range append(withoutDraftFile(names), draftFile, lockFile, IdentityFile+newSuffix) {
+	for _, name := range append(withoutDraftFile(names), draftFile, lockFile, IdentityFile+durable.NewSuffix) {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, name)))
 	}
 	if d.made {
 		err = errors.Join(err, os.Remove(d.path))
 	}
-	return errors.Join(err, Release(d.lock))
+	return errors.Join(err, durable.Release(d.lock))
 }
 
 // reclaimed lists what Reclaim removes. The identity goes first and draftFile last, so that a crash in between
@@ -129,7 +131,7 @@ func Reclaim(dir string, isUnused func(Identity) bool) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, Release(lock)) }()
+	defer func() { err = errors.Join(err, durable.Release(lock)) }()
 	if !isLeftover(dir, isUnused) { // again, because nobody else can change the directory now
 		return nil
 	}
@@ -157,7 +159,7 @@ func markDraft(dir string) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	return errors.Join(f.Close(), SyncDir(dir))
+	return errors.Join(f.Close(), durable.SyncDir(dir))
 }
 
 func withoutDraftFile(names []string) []string {

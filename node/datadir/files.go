@@ -5,65 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/internal/shellwords"
 )
-
-// newSuffix marks a file that will replace another one.
-const newSuffix = ".new"
-
-// ReplaceFile replaces a file atomically: after a crash, it has either its old or its new content.
-func ReplaceFile(path string, data []byte) (err error) {
-	// Remove a file left by a crash instead of writing to it, because it may be a link to another
-	// file.
-	if err := os.Remove(path + newSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(path+newSuffix, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(path+newSuffix, path); err != nil {
-		return err
-	}
-	return SyncDir(filepath.Dir(path))
-}
-
-// SyncDir writes a directory's entries to disk, so that files created or renamed in it are still
-// there after a crash.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
-// MakeDir creates a directory and its missing parents, and writes them to disk.
-func MakeDir(dir string) error {
-	var parents []string
-	for at := dir; isAbsent(at); at = filepath.Dir(at) {
-		parents = append(parents, filepath.Dir(at))
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	for _, parent := range parents {
-		if err := SyncDir(parent); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 func isAbsent(path string) bool {
 	_, err := os.Stat(path)
@@ -75,7 +23,7 @@ func isAbsent(path string) bool {
 func contents(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if name := e.Name(); name != lockFile && name != IdentityFile+newSuffix && !isFurniture(name) {
+		if name := e.Name(); name != lockFile && name != IdentityFile+durable.NewSuffix && !isFurniture(name) {
 			names = append(names, name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 func TestIdentityIsKept(t *testing.T) {
@@ -68,7 +69,7 @@ func TestIdentityRefusesForeignDirectories(t *testing.T) {
 func TestIdentitySurvivesACrashWhileItIsWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, IdentityFile+newSuffix), []byte(`{"ver`), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, IdentityFile+durable.NewSuffix), []byte(`{"ver`), 0o600))
 	id, err := Open(dir, "n1")
 	require.NoError(t, err)
 	require.NoError(t, id.Close())

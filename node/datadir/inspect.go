@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // Identify returns the name and cluster of the stopped node whose data is in dir. The name is "" if
@@ -21,7 +23,7 @@ func Identify(dir string) (name string, cluster uuid.UUID, err error) {
 	if err != nil {
 		return "", uuid.Nil, err
 	}
-	return own.Name, own.ClusterID, Release(lock)
+	return own.Name, own.ClusterID, durable.Release(lock)
 }
 
 // ListensAt reports whether the node running in dir listens at addr, a host:port. It returns true if the
@@ -45,5 +47,5 @@ func HasJournal(dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return own.MayHaveJournal(), Release(lock)
+	return own.MayHaveJournal(), durable.Release(lock)
 }

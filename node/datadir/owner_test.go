@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 func TestADirectoryThatOthersCouldChangeIsRefused(t *testing.T) {
@@ -60,7 +62,7 @@ func TestRootChecksTheDirectoryOfAnotherUser(t *testing.T) {
 
 func TestIdentityIsNotWrittenThroughALink(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{IdentityFile + newSuffix, lockFile} {
+	for _, name := range []string{IdentityFile + durable.NewSuffix, lockFile} {
 		dir, victim := t.TempDir(), filepath.Join(t.TempDir(), "victim")
 		require.NoError(t, os.WriteFile(victim, []byte("precious"), 0o600))
 		require.NoError(t, os.Symlink(victim, filepath.Join(dir, name)))

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
@@ -111,23 +112,11 @@ func writeFile(root *os.Root, name string, content io.Reader, size int64) (err e
 func syncParents(root *os.Root, name string) error {
 	for name != "." {
 		name = path.Dir(name)
-		folder, err := root.Open(name)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(unlessUnsupported(folder.Sync()), folder.Close()); err != nil {
+		if err := durable.SyncIfSupported(root.Open(name)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// unlessUnsupported ignores that a share can't sync a directory. Its server decides when a name is durable.
-func unlessUnsupported(err error) error {
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	}
-	return err
 }
 
 // Get implements [Place].

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
@@ -37,9 +38,15 @@ func TestAListingShowsProgressFromTheStart(t *testing.T) {
 	require.Greater(t, signs, 1)
 }
 
+// failingSync is a directory whose sync returns an error.
+type failingSync syscall.Errno
+
+func (f failingSync) Sync() error { return &fs.PathError{Op: "sync", Err: syscall.Errno(f)} }
+func (failingSync) Close() error  { return nil }
+
 func TestAShareNeedNotSyncDirectories(t *testing.T) {
 	for errno, isFailure := range map[syscall.Errno]bool{syscall.EINVAL: false, syscall.ENOTSUP: false, syscall.EIO: true} {
-		require.Equal(t, isFailure, unlessUnsupported(&fs.PathError{Op: "sync", Err: errno}) != nil, errno)
+		require.Equal(t, isFailure, durable.SyncIfSupported(failingSync(errno), nil) != nil, errno)
 	}
 	proc, err := os.OpenRoot("/proc") // responds with EINVAL, like such a share
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -108,10 +108,10 @@ func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (o
 }
 
 // Close unlocks the file and closes it. bbolt only unlocks a writable file, and closing isn't enough
-// (see datadir.Release).
+// (see [durable.Unlock]).
 func (c *chunks) Close() error {
 	if c.readOnly != nil {
-		_ = syscall.Flock(int(c.readOnly.Fd()), syscall.LOCK_UN)
+		durable.Unlock(c.readOnly)
 	}
 	return c.BoltStore.Close()
 }

@@ -17,13 +17,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
-	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 func openTestChunks(t require.TestingT, dir string) *chunks {
-	c, err := openChunks(filepath.Join(dir, File), writable, datadir.SyncDir)
+	c, err := openChunks(filepath.Join(dir, File), writable, durable.SyncDir)
 	require.NoError(t, err)
 	return c
 }

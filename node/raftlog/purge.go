@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/node/internal/journal"
 )
 
@@ -192,7 +192,7 @@ func (p *purge) create() error {
 		return err
 	}
 	err := p.do("create", func() (err error) {
-		p.next, err = openChunks(p.log.path+copySuffix, writable, datadir.SyncDir)
+		p.next, err = openChunks(p.log.path+copySuffix, writable, durable.SyncDir)
 		return err
 	})
 	if err != nil {
@@ -290,7 +290,7 @@ func (p *purge) replace(ctx context.Context) error {
 	f.current, p.next = p.next, f.current
 	// A power loss could still bring back the old file, which lacks whatever Raft stores next.
 	dir := filepath.Dir(p.log.path)
-	if err := p.do("sync the directory", func() error { return datadir.SyncDir(dir) }); err != nil {
+	if err := p.do("sync the directory", func() error { return durable.SyncDir(dir) }); err != nil {
 		f.broken = fmt.Errorf("sync the directory after a purge: %w", err)
 		p.log.Fail(fmt.Errorf("raft log %s: %w", p.log.path, f.broken))
 		return f.broken

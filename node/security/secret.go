@@ -15,9 +15,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/internal/textfile"
-	"github.com/oncelog/oncelog/node/datadir"
 )
 
 const (
@@ -263,7 +263,7 @@ func rewriteSecretFile(file, text string) error {
 		return fmt.Errorf("%w: %w", ErrSecret, errors.Join(err, os.Remove(f.Name())))
 	}
 	// Without this, a power loss could bring back a secret that was just retired.
-	if err := datadir.SyncDir(filepath.Dir(file)); err != nil {
+	if err := durable.SyncDir(filepath.Dir(file)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSecret, err)
 	}
 	return nil

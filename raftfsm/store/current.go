@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // current is the content of the file CURRENT, which names the live generation. The file looks like
@@ -77,5 +77,5 @@ func writeCurrent(vs vfs.FS, dir string, p current) error {
 		return err
 	}
 	// Until the directory is synced, a power loss can undo the rename.
-	return disk.SyncDir(vs, dir)
+	return durable.Sync(vs.OpenDir(dir))
 }

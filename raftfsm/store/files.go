@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
@@ -85,7 +85,7 @@ type markerFS struct{ vfs.FS }
 // Create implements [vfs.FS].
 func (m markerFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasPrefix(m.PathBase(name), "marker.") {
-		if err := disk.SyncDir(m.FS, m.PathDir(name)); err != nil {
+		if err := durable.Sync(m.FS.OpenDir(m.PathDir(name))); err != nil {
 			return nil, err
 		}
 	}

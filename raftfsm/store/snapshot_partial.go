@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // unfinishedPrefix marks a file that isn't checked and synced yet. No name in a stream begins with it.
@@ -78,13 +78,13 @@ func (p *Partial) Receive(r io.Reader, arrived func(size int64)) error {
 	if err := s.fs.MkdirAll(p.dir, 0o700); err != nil {
 		return err
 	}
-	if err := disk.SyncDir(s.fs, s.dir); err != nil {
+	if err := durable.Sync(s.fs.OpenDir(s.dir)); err != nil {
 		return err
 	}
 	if err := p.receiveFiles(r, arrived); err != nil {
 		return err
 	}
-	return disk.SyncDir(s.fs, p.dir)
+	return durable.Sync(s.fs.OpenDir(p.dir))
 }
 
 func (p *Partial) receiveFiles(r io.Reader, arrived func(size int64)) (err error) {

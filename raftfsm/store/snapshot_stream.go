@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
@@ -110,7 +110,7 @@ func receiveFiles(fs vfs.FS, dir string, reserve uint64, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return disk.SyncDir(fs, dir)
+	return durable.Sync(fs.OpenDir(dir))
 }
 
 // readFiles reads the files of a stream and calls take with the content of each file, which take

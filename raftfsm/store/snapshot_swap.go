@@ -8,7 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // Incoming is a complete and verified snapshot on disk. It exists until [Store.Swap], Discard, or
@@ -43,7 +43,7 @@ func (i *Incoming) receive(ctx context.Context, r io.Reader) error {
 	if err := receiveFiles(s.fs, i.dir, s.opts.DiskReserve, r); err != nil {
 		return err
 	}
-	if err := disk.SyncDir(s.fs, s.dir); err != nil {
+	if err := durable.Sync(s.fs.OpenDir(s.dir)); err != nil {
 		return err
 	}
 	if err := i.verify(ctx, nil); err != nil {
@@ -141,7 +141,7 @@ func (s *Store) openReceived(i *Incoming, number uint64) (*generation, summary, 
 		return nil, summary{}, err
 	}
 	// The new name must be on disk before CURRENT refers to it.
-	if err := disk.SyncDir(s.fs, s.dir); err != nil {
+	if err := durable.Sync(s.fs.OpenDir(s.dir)); err != nil {
 		return nil, summary{}, err
 	}
 	gen, sum, err := s.openGeneration(number, i.position)
@@ -204,5 +204,5 @@ func (s *Store) removeDatabase(ctx context.Context, dir string) error {
 		return err
 	}
 	// Otherwise, a power loss could bring erased events back.
-	return disk.SyncDir(s.fs, s.dir)
+	return durable.Sync(s.fs.OpenDir(s.dir))
 }

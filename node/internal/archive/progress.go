@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // Progress is how far the cluster has copied its log. Followers learn it from the leader. Its maps and slices
@@ -83,7 +83,7 @@ func (p Progress) saveIn(dir string) error {
 	if err != nil {
 		return err
 	}
-	return datadir.ReplaceFile(filepath.Join(dir, progressFile), text)
+	return durable.ReplaceFile(filepath.Join(dir, progressFile), text)
 }
 
 func loadProgress(dir, place string) Progress {

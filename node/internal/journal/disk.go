@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // Disk is where a journal keeps its file. Tests replace it to simulate a power loss.
@@ -58,7 +58,7 @@ func (p Path) Remove() error {
 	return p.syncName()
 }
 
-func (p Path) syncName() error { return datadir.SyncDir(filepath.Dir(string(p))) }
+func (p Path) syncName() error { return durable.SyncDir(filepath.Dir(string(p))) }
 
 // realFile is the File of a Path.
 type realFile struct{ *os.File }

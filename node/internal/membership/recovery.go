@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/transport"
@@ -73,10 +74,7 @@ func applyPeers(g *consensus.Group, dir string, identity *datadir.Dir, c raft.Co
 		return err
 	}
 	// The file goes last, because it's what makes the next start repeat an interrupted recovery.
-	if err := os.Rename(filepath.Join(dir, recoveryFile), filepath.Join(dir, recoveredFile)); err != nil {
-		return err
-	}
-	return datadir.SyncDir(dir)
+	return durable.Rename(filepath.Join(dir, recoveryFile), filepath.Join(dir, recoveredFile))
 }
 
 // withholdVotes keeps this node from voting until it knows where the other survivors' logs end (see

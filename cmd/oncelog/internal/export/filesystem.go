@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // fileSystem is one directory with its folders. In tests, it fills up and loses power.
@@ -91,7 +92,7 @@ func lockWith(path string, openLock func(*os.Root) (*os.File, error)) (*lockedDi
 		return nil, errors.Join(err, root.Close())
 	}
 	d := &lockedDirectory{root, lock}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := durable.TryLock(lock); err != nil {
 		d.unlock()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, ErrBusy
@@ -103,8 +104,7 @@ func lockWith(path string, openLock func(*os.Root) (*os.File, error)) (*lockedDi
 
 func (d *lockedDirectory) unlock() {
 	if d.lock != nil {
-		// Closing isn't enough while a child process that is just starting shares the descriptor.
-		_ = errors.Join(syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN), d.lock.Close())
+		_ = durable.Release(d.lock)
 	}
 	_ = d.Close()
 }
@@ -122,7 +122,7 @@ func makeDirectory(path string) error {
 	if err := os.MkdirAll(path, 0o777); err != nil { // unlike Mkdir, it accepts that another export was faster
 		return err
 	}
-	return syncAndClose(os.Open(filepath.Dir(path)))
+	return durable.SyncDir(filepath.Dir(path))
 }
 
 func (d *lockedDirectory) Create(name string) (file, error) {
@@ -168,11 +168,4 @@ func (d *lockedDirectory) Names(folder string) ([]string, error) {
 	return names, errors.Join(err, dir.Close())
 }
 
-func (d *lockedDirectory) Sync(folder string) error { return syncAndClose(d.Open(folder)) }
-
-func syncAndClose(dir *os.File, err error) error {
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func (d *lockedDirectory) Sync(folder string) error { return durable.Sync(d.Open(folder)) }

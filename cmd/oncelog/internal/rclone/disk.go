@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/oncelog/oncelog/internal/durable"
 )
 
 // copyToDisk copies a file into a local directory. rclone would neither sync the copy nor keep its mode.
@@ -58,15 +60,4 @@ func makeDirectory(dir string) error {
 	return errors.Join(os.MkdirAll(dir, 0o777), syncPath(filepath.Dir(dir)))
 }
 
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	// Some network file systems can't sync a directory.
-	err = f.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, f.Close())
-}
+func syncPath(path string) error { return durable.SyncIfSupported(os.Open(path)) }

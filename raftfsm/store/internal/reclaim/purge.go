@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/internal/durable"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -466,7 +466,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 		old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] })
 		if len(old) == 0 {
 			// Until the directory is synced, a power loss can bring the deleted files back.
-			return disk.SyncDir(p.FS, p.Dir)
+			return durable.Sync(p.FS.OpenDir(p.Dir))
 		}
 		select {
 		case <-time.After(pause):

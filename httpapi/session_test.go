@@ -17,7 +17,7 @@ func TestSessionTellsWhatATokenMayDo(t *testing.T) {
 	addr, _, trusted := secured(t, new(fakeLog), func(*httpapi.Config) {})
 	s := &tokenServer{t, "https://" + addr, nil, trusted}
 	_, reports := s.create(`{"name":"reports","can":["read"],"topics":["usage"]}`)
-	_, owner := s.create(`{"name":"owner","can":["admin"],"topics":["usage"]}`)
+	_, owner := s.create(`{"name":"owner","can":["admin"]}`)
 	_, ci := s.create(`{"name":"ci","can":["define"]}`)
 	for token, want := range map[string]string{
 		"":         `{"can":[]}`,

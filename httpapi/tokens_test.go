@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -497,4 +498,29 @@ func TestANodeThatIsBehindRejectsNoToken(t *testing.T) {
 		isCutOff = true
 	}
 	require.Equal(t, 401, send("GET", "/events", "Cookie", cookie+"x").Code)
+}
+
+// An admin can save a backup and create tokens, so no list of topics could hold.
+func TestAnAdminTokenHasAllTopics(t *testing.T) {
+	t.Parallel()
+	tokens := new(fakeTokens)
+	addr, lines, trusted := secured(t, new(fakeLog), func(c *httpapi.Config) { c.Access.Tokens = tokens })
+	s := &tokenServer{t, "https://" + addr, lines, trusted}
+	for _, can := range []string{`"admin"`, `"read","admin"`, `"define","admin"`} {
+		status, text := s.do("POST", "/tokens", rootToken, `{"name":"shop","can":[`+can+`],"topics":["shop.*"]}`)
+		assert.Equal(t, http.StatusUnprocessableEntity, status, can)
+		assert.Contains(t, text, "must be left out, because the right admin applies to all topics", can)
+	}
+	s.create(`{"name":"owner","can":["admin"]}`)
+	s.create(`{"name":"owner","can":["admin"],"topics":["*"]}`)
+
+	// Releases up to 0.14.0 have stored such tokens.
+	stored := access.Settings{Name: "shop", Can: []access.Right{access.Admin}, Topics: []string{"shop.*"}, Expires: time.Now().Add(time.Hour)}
+	id, value, token, err := access.New(stored, time.Now())
+	require.NoError(t, err)
+	_, err = tokens.Put(t.Context(), id, value)
+	require.NoError(t, err)
+	status, text := s.do("GET", "/tokens", token, "")
+	require.Equal(t, http.StatusOK, status)
+	require.Contains(t, text, `"name":"shop","can":["admin"],"topics":["*"]`)
 }

@@ -29,9 +29,11 @@ type Grant struct {
 	counted time.Time
 }
 
+var allTopics = oncelog.TopicPatterns{"*"}
+
 // NewRoot returns a grant that allows everything until valid ends.
 func NewRoot(valid context.Context) *Grant {
-	return &Grant{Token: Token{Settings: Settings{Name: "root", Can: []Right{Admin}}}, valid: valid}
+	return &Grant{Token: Token{Settings: Settings{Name: "root", Can: []Right{Admin}, Topics: allTopics}}, valid: valid}
 }
 
 // NewRootToken returns the grant of a root token. known reports whether the token is still

@@ -48,7 +48,7 @@ type Settings struct {
 	// Name helps people to recognize the token.
 	Name string  `json:"name"`
 	Can  []Right `json:"can"`
-	// Topics are the ones that the token may publish to, read and consume. Admin ignores them.
+	// Topics are the ones that the token may publish to, read and consume. [Admin] and [Define] have all topics.
 	Topics oncelog.TopicPatterns `json:"topics,omitempty"`
 	// Rate is how many events per second each node accepts from the token. 0 means no limit.
 	Rate    int       `json:"rate"`
@@ -76,9 +76,10 @@ func (s *Settings) Check(now time.Time) error {
 		require(isName(beginning) || open && beginning == "", fmt.Sprintf("/topics/%d", i),
 			"must be the name of a topic, or the beginning of names with a * behind it")
 	}
-	// Meters and schemas aren't checked against a token's topics, so a limit would only seem to hold.
-	require(!slices.Contains(s.Can, Define) || s.hasAllTopics(), "/topics",
-		"must be left out, because the right define applies to all topics")
+	// Backups, tokens, meters and schemas aren't checked against a token's topics, so a limit would only seem to hold.
+	if right, ok := s.unlimitedRight(); ok {
+		require(s.hasAllTopics(), "/topics", "must be left out, because the right %s applies to all topics", right)
+	}
 	require(s.Rate >= 0 && s.Rate <= MaxRate, "/rate",
 		"must be a number of events from 1 to %d, or 0 for any number", MaxRate)
 	require(s.Expires.After(now), "/expires", "must be a time to come")
@@ -88,8 +89,16 @@ func (s *Settings) Check(now time.Time) error {
 	return nil
 }
 
-func (s *Settings) hasAllTopics() bool {
-	return slices.Contains(s.Can, Admin) || slices.Contains(s.Topics, "*")
+func (s *Settings) hasAllTopics() bool { return slices.Contains(s.Topics, "*") }
+
+// unlimitedRight returns a right of the token that can't be limited to some topics.
+func (s *Settings) unlimitedRight() (_ Right, ok bool) {
+	for _, right := range []Right{Admin, Define} {
+		if slices.Contains(s.Can, right) {
+			return right, true
+		}
+	}
+	return "", false
 }
 
 // isName reports whether s could be the name of a topic.

@@ -56,6 +56,10 @@ func newKnown(id uint32, value []byte) (knownToken, bool) {
 	if err := json.Unmarshal(value, &k, json.RejectUnknownMembers(true)); err != nil || len(k.Hash) != sha256.Size {
 		return knownToken{}, false
 	}
+	// Releases up to 0.14.0 stored topics with the right admin, although they had no effect.
+	if slices.Contains(k.Can, Admin) {
+		k.Topics = allTopics
+	}
 	grant := newGrant(Token{Settings: k.Settings, ID: FormatID(id), Created: k.Created})
 	return knownToken{string(value), [sha256.Size]byte(k.Hash), grant}, true
 }

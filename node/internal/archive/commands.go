@@ -34,6 +34,10 @@ func argumentsFor(request any, last uint64) []string {
 	case oncelog.Erasure:
 		return eraseCommand(r, last)
 	case raftfsm.TokenRequest:
+		// Releases up to 0.14.0 stored topics with the right admin, which the nodes now reject.
+		if slices.Contains(r.Can, "admin") {
+			r.Topics = nil
+		}
 		flags := slices.Concat(flagFor("can", r.Can...), listFlag("topic", r.Topics), flagFor("rate", r.Rate), flagFor("expires", r.Expires))
 		return commandLine("token create", flags, r.Name)
 	case raftfsm.RevocationRequest:

@@ -20,6 +20,9 @@ func TestTheCommandsThatRepeatChanges(t *testing.T) {
 		"token create shop --can read --topic 'a*' --rate 5 --expires 2030-01-01T00:00:00Z": raftfsm.TokenRequest{
 			Name: "shop", Can: []string{"read"}, Topics: []string{"a*"}, Rate: 5, Expires: "2030-01-01T00:00:00Z",
 		},
+		"token create owner --can read --can admin": raftfsm.TokenRequest{
+			Name: "owner", Can: []string{"read", "admin"}, Topics: []string{"a*"},
+		},
 		"token revoke 000000ff":          raftfsm.RevocationRequest{Token: 255},
 		"schema remove a":                raftfsm.SchemaRequest{Topic: "a"},
 		"retention set a --max-events 5": oncelog.RetentionRule{Topic: "a", MaxEvents: 5},

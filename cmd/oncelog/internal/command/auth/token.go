@@ -45,7 +45,8 @@ func newTokenCreate(c *console.Console) *cobra.Command {
 stores only its hash.
 
 NAME tells people what the token is for. --topic accepts the names of topics,
-and prefixes such as 'order*'.
+and prefixes such as 'order*'. The rights admin and define always have all
+topics.
 
 The right define is for deployments. It can read all topics, create meters and
 consumers, and set schemas, but it can't remove anything.`,

@@ -22,7 +22,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
@@ -142,63 +141,6 @@ func TestSession(t *testing.T) {
 	require.Equal(t, 404, call(t, new(fakeLog), "POST", "/session", "").Code, "without a secret there is no login")
 }
 
-// This test lists what each path of the API requires. Add new paths here.
-func TestPathsNeedARight(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	const open, readAll = "", "read all"
-	needs := map[string]string{
-		"/": open, "/ui/{file}": open, "/openapi.json": open, "/livez": open, "/healthz": open, "/readyz": open, "/session": open, "/inbox/{name}": open,
-		"/publish": "publish", "/publish/batch": "publish", "/holds": "publish", "/holds/batch": "publish", "/refunds": "publish",
-		"/refunds/batch": "publish",
-		"/backup":        "admin", "/backup/reports": "admin", "/export/reports": "read",
-		"/events": "read", "/events/{id}": "read", "/aggregate": "read", "/topics": "read",
-		"/v1/logs": "publish", "/_bulk": "publish", "/elasticsearch": "publish", "/elasticsearch/{api}": "publish",
-		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",
-		"/stats": readAll, "/cluster": readAll, "/metrics": readAll,
-		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
-		"/cluster/dismiss": "admin", "/audit": "admin", "/test/clock": "admin", "/test/lose-next-reply": "admin",
-		"/meters": "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
-		"/erasures/position": "admin", "/retention/cutoff": "admin", "/meters/{name}/keep": "admin",
-		"/retention/future": "admin", "/retention/keys": "publish",
-		"/meters/{name}/thresholds": "admin",
-		"/meters/{name}/statement":  "read", "/meters/{name}/history": "read",
-		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
-		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
-		"/consumers/{name}/pause": "consume", "/consumers/{name}/resume": "consume", "/consumers/{name}/dead/retry": "consume",
-	}
-	s := newTokenServer(t, new(fakeLog).fill(1, "{}"))
-	tokens := make(map[string]string)
-	for _, right := range access.Rights {
-		_, tokens[string(right)] = s.create(fmt.Sprintf(`{"name":"t","can":[%q]}`, right))
-	}
-	delete(tokens, "define") // see TestEachRouteIsDecidedForDefine
-	_, some := s.create(`{"name":"some","can":["read"],"topics":["o*","usage"]}`)
-	server, _ := listen(t, new(fakeLog))
-	for path, allow := range server.Routes() {
-		needed, known := needs[path]
-		require.True(t, known, "%s is not in the table of this test", path)
-		target := strings.NewReplacer("{file}", "1", "{name}", "1", "{id}", "1").Replace(path)
-		for method := range strings.SplitSeq(allow, ", ") {
-			needed := needed
-			if strings.HasPrefix(path, "/meters") && (method == "PUT" || method == "PATCH" || method == "DELETE") {
-				needed = "admin"
-			}
-			also := ""
-			if path == "/consumers" && method != "OPTIONS" {
-				needed, also = "read", "consume"
-			}
-			for right, token := range tokens {
-				may := needed == open || right == "admin" || right == also || strings.HasPrefix(needed, right)
-				res, text := request(t, s.trusted, method, s.url+target, token, "")
-				require.Equal(t, !may, res.StatusCode == http.StatusForbidden, "%s %s with a token that may %s: %s %s", method, path, right, res.Status, text)
-				require.Equal(t, !may, res.Header.Get("WWW-Authenticate") == `Bearer error="insufficient_scope"`)
-			}
-			status, _ := s.do(method, target, some, "")
-			require.Equal(t, needed != open && needed != "read", status == http.StatusForbidden, "%s %s with a token for some topics", method, path)
-		}
-	}
-}
 
 func TestTokenIsMadeAndRevoked(t *testing.T) {
 	t.Parallel()

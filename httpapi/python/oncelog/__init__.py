@@ -15,11 +15,12 @@ from ._errors import (
     AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, GiveUp, Invalid, OverLimit, RetryAfter, Trimmed,
     Unauthorized, Unavailable,
 )
-from ._events import Event, Receipt
+from ._events import Event
 from ._hold import AsyncHold
 from ._json import dumps, loads_exactly as loads
 from ._period import Period, period
 from ._queries import Page, Totals
+from ._receipt import Receipt
 from ._refunds import RefundReceipt
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,

@@ -8,9 +8,10 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._client import AsyncClient
-from ._events import Event, Receipt
+from ._events import Event
 from ._hold import AsyncHold
 from ._queries import Page, Pages, Totals
+from ._receipt import Receipt
 from ._refunds import RefundReceipt
 from ._runtime import Threads, run
 from ._statements import History, PartialHistory, Statement

@@ -10,12 +10,13 @@ from urllib.parse import quote
 import httpx
 
 from . import _events, _queries, _settings
-from ._events import Event, Receipt, complete, encode
+from ._events import Event, complete, encode
 from ._hold import AsyncHold, PendingHold
 from ._json import loads
 from ._nodes import Nodes
 from ._queries import Page, Pages, Totals, conditions, names, select
 from ._queue import Call
+from ._receipt import Receipt
 from ._refunds import RefundReceipt, read_refund
 from ._runtime import Runtime, Tasks, logger
 from ._statements import History, PartialHistory, Statement, read_history, read_partial_history, read_statement

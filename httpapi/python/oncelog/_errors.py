@@ -3,12 +3,10 @@ from __future__ import annotations
 import math
 from datetime import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ._json import decimals, moment, moments
-
-if TYPE_CHECKING:
-    from ._events import Receipt
+from ._receipt import Receipt
 
 _MAX_PAUSE = 24 * 60 * 60  # seconds
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from decimal import Decimal
-from typing import Any, Literal, TypedDict
+from typing import Any, TypedDict
 
 import httpx
 
@@ -15,6 +13,7 @@ from ._errors import Conflict, Error, Invalid, Unavailable, refusal_of
 from ._json import decimals, dumps, loads, moment, moments, plain
 from ._nodes import Nodes
 from ._queue import BATCH_BYTES, BATCH_EVENTS, Call
+from ._receipt import Receipt
 
 
 class _Stored(TypedDict):
@@ -32,23 +31,6 @@ class Event(_Stored, total=False):
 
     lane: int
     attempt: int
-
-
-@dataclass(frozen=True)
-class Receipt:
-    """What became of an event. Only the receipts in a batch's error can be "refused" or "invalid"."""
-
-    status: Literal["stored", "duplicate", "refused", "invalid"]
-    event_id: str
-    id: int | None = None
-    conflict: bool = False
-    errors: list[dict[str, str]] = field(default_factory=list)
-    totals: dict[str, Decimal] = field(default_factory=dict)
-    left: dict[str, Decimal] = field(default_factory=dict)
-    balances: dict[str, Decimal] = field(default_factory=dict)
-    window_ends: dict[str, datetime] = field(default_factory=dict)
-    retry_at: datetime | None = None  # of a refused event: see OverLimit
-    erased: bool = False  # of a duplicate: the stored event was erased, so no payload is a conflict
 
 
 def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:

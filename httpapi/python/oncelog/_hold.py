@@ -10,10 +10,11 @@ from typing import Any
 from urllib.parse import urlencode
 
 from ._errors import Error, Invalid, Unauthorized, Unavailable
-from ._events import Receipt, copy, encode, publish
+from ._events import copy, encode, publish
 from ._json import decimals, moments
 from ._nodes import HEDGING_DELAY, Nodes
 from ._queue import Call
+from ._receipt import Receipt
 from ._runtime import logger
 from ._types import Limits, Payload
 

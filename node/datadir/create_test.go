@@ -27,7 +27,7 @@ func TestADraftIsNoNodeUntilItIsFinished(t *testing.T) {
 	require.NoError(t, d.Finish("n1", node, cluster, nil))
 	opened, err := Open(dir, "n1")
 	require.NoError(t, err)
-	require.Equal(t, Identity{Version: identityVersion, NodeID: node, Name: "n1", ClusterID: cluster, Run: 1, Settled: true}, opened.Identity())
+	require.Equal(t, Identity{Version: identityVersion, NodeID: node, Name: "n1", ClusterID: cluster, Run: 1}, opened.Identity())
 	require.NoError(t, opened.Close())
 }
 

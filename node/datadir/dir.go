@@ -168,7 +168,7 @@ func (d *Dir) load(name string) error {
 	own, err := readIdentity(d.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		own = Identity{Version: identityVersion, NodeID: uuid.New(), Name: name, Settled: true}
+		own = Identity{Version: identityVersion, NodeID: uuid.New(), Name: name}
 	case err != nil:
 		return err
 	}
@@ -227,7 +227,7 @@ func (d *Dir) AnnounceJournal(mayExist bool) error {
 	return d.Update(func(s *Identity) {
 		s.Version = identityVersion
 		if mayExist {
-			s.Version, s.Settled = journalVersion, true
+			s.Version = journalVersion
 		}
 	})
 }

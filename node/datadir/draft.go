@@ -82,7 +82,6 @@ func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) er
 	err := identity.Update(func(s *Identity) {
 		*s = Identity{
 			Version: identityVersion, NodeID: node, Name: name, ClusterID: cluster, ClusterName: d.ClusterName,
-			Settled: true,
 		}
 		s.remember(former)
 	})

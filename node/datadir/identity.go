@@ -47,8 +47,6 @@ type Identity struct {
 	Lineage Lineage `json:"lineage,omitzero"`
 	// Run counts the starts of the node.
 	Run uint64 `json:"run"`
-	// Settled is only written for 0.13.0, which otherwise takes its start for an upgrade, and delays the journal by a minute.
-	Settled bool `json:"settled,omitempty"`
 	// Founding is only set on the node that bootstraps a cluster, from its decision until Raft's
 	// first configuration is on its disk. It contains all nodes of the new cluster.
 	Founding []Founder `json:"founding,omitempty"`

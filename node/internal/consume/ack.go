@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -140,8 +139,6 @@ func (k *Keeper) progressOfLanes(
 	if p.hasGap {
 		sure = min(sure, a.Through)
 	}
-	// While a node has the last release, a long pause still holds its lane.
-	maySetAside := sync.OnceValue(func() bool { return c.SetsAside() && k.Knows(ctx, raftfsm.KindJobs) == nil })
 	for lane, ids := range lanes {
 		if c.Lanes[lane].Claim != claim.Number {
 			continue
@@ -161,7 +158,7 @@ func (k *Keeper) progressOfLanes(
 			// If the lane stayed before finished events that are gone, those would look like a gap.
 			step.Done = max(step.Done, min(sure, a.Through, ids[len(ids)-open]-1))
 		}
-		step.Aside = !step.GiveUp && step.Pause > longPause && maySetAside()
+		step.Aside = !step.GiveUp && step.Pause > longPause && c.SetsAside()
 		// Seen lets the state machine reject the step if the lane has moved in the meantime.
 		step.Lane = uint8(lane)
 		step.Seen = c.Lanes[lane].Done

@@ -43,8 +43,6 @@ type Keeper struct {
 	// Await waits for an event after a position that the query may select. See [follow.Waiter].
 	Await func(ctx context.Context, q oncelog.Query, after uint64) (uint64, error)
 	Self  uuid.UUID
-	// Knows returns an error unless all members know a kind of command.
-	Knows func(context.Context, raftfsm.Kind) error
 	// Earliest returns a time that most clocks have reached, or the zero time. LastAged returns the last event that has
 	// reached an age by the log's own time. Only a consumer with a delay needs them.
 	Earliest func() time.Time
@@ -316,7 +314,7 @@ func (k *Keeper) planPut(
 	if err != nil {
 		return put, state, explain(name, err)
 	}
-	return put, state, k.checkDelay(ctx, &put, c, tried.Find(name))
+	return put, state, k.checkDelay(c, tried.Find(name))
 }
 
 // addPosition completes an [oncelog.ErrFixed] with the consumer's position, if it's available.

@@ -67,12 +67,9 @@ func (k *Keeper) RetryDeadLetters(ctx context.Context, name string, ids []uint64
 	if err != nil {
 		return 0, err
 	}
-	// A request without an effect stays out of the log, so that the cluster can still go back to the last release.
+	// A request without an effect stays out of the log, because its entry would raise the store's version.
 	retry := consumer.Retry{Name: name, IDs: ids}
 	if retried, err := state.Advance(k.now()).Change(0).Retry(&retry); retried == 0 {
-		return 0, err
-	}
-	if err := k.needJobs(ctx, "retry dead letters"); err != nil {
 		return 0, err
 	}
 	return k.propose(ctx, name, raftfsm.NewRetryLetters(retry))

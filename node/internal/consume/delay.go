@@ -1,14 +1,11 @@
 package consume
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/ruleset"
-	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -50,25 +47,11 @@ func (s schedule) untilDue(r *oncelog.Record) time.Duration {
 }
 
 // checkDelay returns an error unless a consumer can get new settings. existing is nil for a new consumer.
-func (k *Keeper) checkDelay(ctx context.Context, put *consumer.Put, existing, changed *consumer.Consumer) error {
+func (k *Keeper) checkDelay(existing, changed *consumer.Consumer) error {
 	s := &changed.Settings
 	// Workers repeat their settings at each start, which must keep working even if a rule has slipped past the check.
-	if existing == nil || existing.Settings.Delay != s.Delay || !slices.Equal(existing.Settings.Topics, s.Topics) {
-		if err := ruleset.CheckDelay(k.FSM.Retention(), changed.Name, s); err != nil {
-			return err
-		}
-	}
-	if put.Settings.Delay == 0 {
+	if existing != nil && existing.Settings.Delay == s.Delay && slices.Equal(existing.Settings.Topics, s.Topics) {
 		return nil
 	}
-	return k.needJobs(ctx, "give a consumer a delay")
-}
-
-// needJobs returns an error unless all members know [raftfsm.KindJobs]. The leader checks that too, but its rejection
-// would be retried until the request times out.
-func (k *Keeper) needJobs(ctx context.Context, action string) error {
-	if err := k.Knows(ctx, raftfsm.KindJobs); err != nil {
-		return fmt.Errorf("%w before you %s", err, action)
-	}
-	return nil
+	return ruleset.CheckDelay(k.FSM.Retention(), changed.Name, s)
 }

@@ -20,9 +20,6 @@ func (k *Keeper) PauseConsumer(ctx context.Context, name string, isPaused bool) 
 	if c.IsPaused() == isPaused {
 		return k.Consumer(ctx, name)
 	}
-	if err := k.needJobs(ctx, "pause a consumer"); err != nil {
-		return oncelog.Consumer{}, err
-	}
 	if _, err := k.propose(ctx, name, raftfsm.NewPauseConsumer(consumer.Pause{Name: name, Resume: !isPaused})); err != nil {
 		return oncelog.Consumer{}, err
 	}

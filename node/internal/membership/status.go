@@ -110,8 +110,6 @@ type Status struct {
 	Purging uint64 `json:"purging,omitempty"`
 	// Backup is nil if the node has no place for backups.
 	Backup *archive.Report `json:"backup,omitempty"`
-	// Lineage is always true. Without it, 0.13.0 leaves the log's id out of its links.
-	Lineage bool `json:"lineage"`
 	// Service is the phase of the service that node.Serve runs, or 0 without one.
 	Service int32 `json:"service,omitzero"`
 	// Stopping means that the node or its service was told to stop.

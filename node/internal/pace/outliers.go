@@ -35,7 +35,7 @@ type Tally struct {
 	Writes float64 `json:"writes"`
 	Long   float64 `json:"long"`
 	// Blocked is for how many rounds the writes have blocked the disk. It fades like them, and BlockedLately sooner.
-	// KnowsBlocked is set from the first write on. Without it, 0.13.0 treats Blocked as unknown.
+	// KnowsBlocked is set from the first write on. Without it, other nodes treat Blocked as unknown.
 	Blocked       float32 `json:"blocked,omitempty"`
 	BlockedLately float32 `json:"lately,omitempty"`
 	KnowsBlocked  bool    `json:"knows,omitempty"`

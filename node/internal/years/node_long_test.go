@@ -105,7 +105,7 @@ func (n *agingNode) start() {
 	require.NoError(n.t, err)
 	n.fsm, err = raftfsm.New(n.store, func(err error) { n.t.Error(err) })
 	require.NoError(n.t, err)
-	n.keeper = &consume.Keeper{Knows: func(context.Context, raftfsm.Kind) error { return nil }, Cluster: n, FSM: n.fsm, Store: n.store, Self: agingSelf}
+	n.keeper = &consume.Keeper{Cluster: n, FSM: n.fsm, Store: n.store, Self: agingSelf}
 	n.keeper.Start()
 	settle()
 }

@@ -194,6 +194,7 @@ func scanNewest(ctx context.Context, log *client.Client, m *oncelog.Meter, newes
 // scanAnyway returns totals and their warnings even if a node rejects the scan at first. A meter skips an odd amount, and a
 // field that is only wrong in one of its topics doesn't prevent it.
 func scanAnyway(ctx context.Context, log *client.Client, a oncelog.Aggregation) (oncelog.Totals, error) {
+	a.SkipInvalid = true
 	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
 	if !errors.Is(err, oncelog.ErrInvalidQuery) {
 		return totals, err
@@ -205,6 +206,5 @@ func scanAnyway(ctx context.Context, log *client.Client, a oncelog.Aggregation) 
 	}
 	a.Log = start.Log
 	a.Before = start.Through + 1
-	a.SkipInvalid = true // Only now, because a node of the last release rejects the parameter.
 	return log.Aggregate(ctx, a, oncelog.Stale)
 }

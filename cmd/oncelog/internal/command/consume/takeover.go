@@ -63,10 +63,8 @@ func (o *consumeOptions) await(
 // events that stopped workers have left.
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	lost := query.DroppedEvents(&c.ConsumerSettings, s)
-	// A node of the last release doesn't report whether its count has reached the first event that meets the conditions.
-	isDone := !hasWork(c) && len(c.Where) == 0
 	switch {
-	case lost == "" || c.Asked.IsZero() && isDone:
+	case lost == "" || c.Asked.IsZero() && !hasWork(c):
 		return nil
 	case c.Asked.IsZero():
 		left := "still has " + lagEvents(c.Lag)

@@ -71,9 +71,8 @@ func TestNobodyChangesConditionsByAccident(t *testing.T) {
 		{has: []string{"a=1", "a=2"}, wants: []string{"a=1"}, lost: "its current conditions (a=1, a=2) that don't meet the new ones"},
 	} {
 		state := oncelog.Consumer{ConsumerSettings: oncelog.ConsumerSettings{Where: c.has}}
-		if c.has == nil {
-			state.Lag = 1 // with conditions, even a lag of 0 proves nothing
-		}
+		require.NoError(t, checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}), "no event is left")
+		state.LagIsPartial = true
 		if err := checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}); c.lost == "" {
 			require.NoError(t, err, "%+v", c)
 		} else {

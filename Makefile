@@ -249,7 +249,7 @@ uploads: ## five HTTP clients post up to a million lines, directly and through n
 	ONCELOG_UPLOADS=all $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/interop/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
 .PHONY: senders
-senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.13.0 tries the last release
+senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.14.0 tries the last release
 	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).

@@ -60,11 +60,6 @@ func giveColumnsToTwoNodes(_ *testing.T, c *cluster.Cluster) {
 	}
 }
 
-// runsLastRelease reports whether mixVersions has chosen a node.
-func runsLastRelease(n *cluster.Node) bool {
-	return os.Getenv("ONCELOG_MIXED") != "" && n.Name() == "n2"
-}
-
 func hasColumns(n *cluster.Node) bool { return rig.Spec(n).Columns != nil }
 
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
@@ -174,8 +169,7 @@ func askForReport(ctx context.Context, n *cluster.Node, a oncelog.Aggregation) r
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	file := rig.FileCovering(n, a.After+1)
-	// Some amounts are texts. The last release skips them without being asked, and rejects the parameter.
-	a.SkipInvalid = !runsLastRelease(n)
+	a.SkipInvalid = true // Some amounts are texts.
 	totals, err := n.Client().Aggregate(ctx, a, oncelog.Linearizable)
 	totals.MissingColumns = nil // That's advice about the node's settings.
 	totals.Warnings = determinedWarnings(totals.Warnings)

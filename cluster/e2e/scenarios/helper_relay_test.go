@@ -30,7 +30,6 @@ import (
 type bank struct {
 	*testing.T
 	database *postgrestest.Server
-	binary   string
 	// url is what the writers and the relays connect to.
 	url   string
 	nodes *cluster.Cluster
@@ -39,19 +38,21 @@ type bank struct {
 	locksFirst bool
 }
 
-func newBank(t *testing.T, o cluster.Options) *bank { return newBankWith(t, nodetest.Program(t), o) }
-
-// newBankWith runs the commands with another program. The nodes are always this version.
-func newBankWith(t *testing.T, binary string, o cluster.Options) *bank {
-	b := &bank{T: t, binary: binary, database: postgrestest.New(t), nodes: rig.Start(t, nodetest.Program(t), o), seed: rig.Seed(t)}
-	b.url = b.database.URL("postgres")
+func newBank(t *testing.T, o cluster.Options) *bank {
+	b := newBankWithoutOutbox(t, o)
 	b.database.Query(b.run("relay", "schema"))
+	return b
+}
+
+func newBankWithoutOutbox(t *testing.T, o cluster.Options) *bank {
+	b := &bank{T: t, database: postgrestest.New(t), nodes: rig.Start(t, nodetest.Program(t), o), seed: rig.Seed(t)}
+	b.url = b.database.URL("postgres")
 	b.database.Query(`CREATE TABLE account AS SELECT id, '{}'::int[] AS changes FROM generate_series(0, 19) AS id`)
 	return b
 }
 
 func (b *bank) command(args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(b.Context(), b.binary, args...)
+	cmd := exec.CommandContext(b.Context(), nodetest.Program(b), args...)
 	cmd.Env = append(launch.Environment(), "ONCELOG_TARGETS="+strings.Join(b.nodes.Targets(), ","))
 	if secret := rig.Spec(b.nodes.Nodes()[0]).Security.SecretFile; secret != "" {
 		cmd.Env = append(cmd.Env, "ONCELOG_CLUSTER_SECRET_FILE="+secret)

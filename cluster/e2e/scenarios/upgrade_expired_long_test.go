@@ -19,7 +19,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
-// Two nodes purge what retention has removed, while the third runs the last release, and leads. They then go back.
+// All nodes purge what retention has removed, while the leader runs the last release. The others then go back.
 func TestRoundsNextToTheLastRelease(t *testing.T) {
 	t.Parallel()
 	earlier, this, ctx := releases.Last.Build(t), nodetest.Program(t), t.Context()
@@ -52,7 +52,7 @@ func TestRoundsNextToTheLastRelease(t *testing.T) {
 
 	require.NoError(t, log.SetRetention(ctx, oncelog.RetentionRule{Topic: "signup", MaxEvents: 1}))
 	require.NoError(t, c.Await(ctx, "the rounds", func(context.Context) error {
-		return poll.Each(upgraded, func(n *cluster.Node) error {
+		return poll.Each(c.Nodes(), func(n *cluster.Node) error {
 			files, err := rig.Grep(n.Dir(), rig.SecretMark)
 			if len(files) > 0 {
 				return fmt.Errorf("the password is in %v", files)
@@ -60,7 +60,6 @@ func TestRoundsNextToTheLastRelease(t *testing.T) {
 			return err
 		})
 	}))
-	require.NotEmpty(t, rig.FilesWith(t, old.Dir(), rig.SecretMark), "the last release keeps its payloads")
 	require.NoError(t, c.Check(ctx))
 	require.False(t, rig.GotACopy(t, old))
 

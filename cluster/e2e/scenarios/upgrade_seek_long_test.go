@@ -18,8 +18,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
-// The largest seek removes all letters of a blocked consumer in one entry. The last release must apply it in the same
-// way, although it never plans one, and doesn't know when an event was last done.
+// The largest seek removes all letters of a blocked consumer in one entry. The last release must apply it in the same way.
 func TestASeekRemovesDeadLettersInAMixedCluster(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

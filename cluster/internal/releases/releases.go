@@ -23,7 +23,7 @@ type Release struct{ Version, Commit string }
 
 // Last is the only release that users may run next to this version. Fixtures in the testdata folders stand for the
 // data of earlier releases.
-var Last = Release{"0.13.0", "53cdea896d54ccfe96c95952735b44dbbde94a7b"}
+var Last = Release{"0.14.0", "9f3d532108efe99c27172bdf68f8817fe3649116"}
 
 // Nightly skips a test that packages this version, unless "make test-releases" runs it.
 func Nightly(t *testing.T) {

@@ -18,9 +18,6 @@ func TestASumOnlySkipsInvalidAmountsIfAsked(t *testing.T) {
 		}
 		sum(with{}).fails("Invalid", "price")
 		sum(with{"skip_invalid": false}).fails("Invalid", "price")
-		for _, a := range s.front.attempts("GET") {
-			require.NotContains(s, a.query, "skip", "nodes with 0.13.0 reject the parameter")
-		}
 		sum(with{"skip_invalid": true}).returns(`{"rows":[{"sum":{"price":"10.5"}}],"skipped":[{"count":1}]}`)
 	})
 }

@@ -257,21 +257,19 @@ func (c *Change) Put(p *Put) (uint64, error) {
 	if len(c.all) >= maxConsumers {
 		return 0, ErrTooMany
 	}
-	s := p.Settings
-	s.Key = cmp.Or(s.Key, defaultKey)
-	s.Lanes = cmp.Or(s.Lanes, defaultLanes)
-	s.Lease = cmp.Or(s.Lease, defaultLease)
-	s.Delay = max(s.Delay, 0)        // NoDelay is negative.
-	s.Where = slices.Concat(s.Where) // nil if it's empty, as after decoding
-	if s.MaxAttempts == 0 && p.IsNew() {
-		s.MaxAttempts = oncelog.NoLimit
+	made := &Consumer{Name: p.Name, Whole: p.Whole, Tracks: p.IsNew()}
+	made.Settings = oncelog.ConsumerSettings{
+		Key: cmp.Or(p.Settings.Key, defaultKey), Lanes: cmp.Or(p.Settings.Lanes, defaultLanes),
+		Lease: defaultLease, MaxAttempts: defaultAttempts,
 	}
-	s.MaxAttempts = cmp.Or(s.MaxAttempts, defaultAttempts)
-	made := &Consumer{Name: p.Name, Settings: s, Whole: p.Whole, Lanes: make([]Lane, s.Lanes), Tracks: p.IsNew()}
+	if made.Tracks {
+		made.Settings.MaxAttempts = oncelog.NoLimit
+	}
+	_ = made.set(p.Settings) // the settings that can't change are the same
+	made.Lanes = make([]Lane, made.Settings.Lanes)
 	for i := range made.Lanes {
-		made.Lanes[i].Done = s.After
+		made.Lanes[i].Done = p.Settings.After
 	}
-	made.Settings.After = 0
 	i, _ := c.search(p.Name)
 	c.all = slices.Insert(c.all, i, made)
 	c.Changed = append(c.Changed, p.Name)
@@ -293,7 +291,7 @@ func (c *Consumer) set(s oncelog.ConsumerSettings) error {
 	}
 	c.Settings.Source = cmp.Or(s.Source, c.Settings.Source)
 	c.Settings.Lease = cmp.Or(s.Lease, c.Settings.Lease)
-	c.Settings.Delay = max(cmp.Or(s.Delay, c.Settings.Delay), 0)
+	c.Settings.Delay = max(cmp.Or(s.Delay, c.Settings.Delay), 0) // NoDelay is negative
 	c.Settings.MaxAttempts = cmp.Or(s.MaxAttempts, c.Settings.MaxAttempts)
 	if SelectionOf(&c.Settings) != before {
 		for i := range c.Lanes {

@@ -10,4 +10,6 @@
 // schema or its final ones, so it's safe to stop anywhere, and a new plan has the remaining steps.
 //
 // [Export] goes the other way, from a cluster to a file.
+//
+// settings.go declares each setting once. The commands for consumers and meters get their flags from there too.
 package definitions

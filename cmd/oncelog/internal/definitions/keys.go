@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -13,80 +14,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 )
-
-// key binds a key of a table to a field. The same keys read a file, print one, and describe differences. They have the
-// names of the commands' flags.
-type key struct {
-	name string
-	// field is a pointer, whose type decides on the syntax. A zero value means that the key is omitted.
-	field any
-}
-
-// These types have a syntax of their own.
-type (
-	// conditions may contain commas.
-	conditions []string
-	// attempts writes [oncelog.NoLimit] as 0.
-	attempts int
-	// amounts are exact decimal numbers.
-	amounts []string
-	// emptyList is only printed. Unlike an omitted list, it clears the cluster's.
-	emptyList struct{}
-)
-
-func meterKeys(m *oncelog.Meter) []key {
-	return []key{
-		{"topic", (*[]string)(&m.Topics)},
-		{"where", (*conditions)(&m.Where)},
-		{"sum", &m.Sum},
-		{"also-sum", &m.Also.Sum},
-		{"min", &m.Also.Min},
-		{"max", &m.Also.Max},
-		{"avg", &m.Also.Avg},
-		{"last", &m.Also.Last},
-		{"alias", &m.Aliases},
-		{"by", &m.By},
-		{"window", &m.Window},
-		{"zone", &m.Zone},
-		{"keep", &m.Keep},
-		{"grants", &m.Grants},
-		{"after", &m.After},
-	}
-}
-
-func thresholdKeys(t *oncelog.Thresholds) []key {
-	return []key{
-		{"notices", &t.Notices},
-		{"percent", (*amounts)(&t.Percent)},
-		{"total", (*amounts)(&t.Total)},
-		{"balance", (*amounts)(&t.Balance)},
-		{"of", &t.Of},
-	}
-}
-
-func consumerKeys(s *oncelog.ConsumerSettings) []key {
-	return []key{
-		{"topic", (*[]string)(&s.Topics)},
-		{"source", &s.Source},
-		{"where", (*conditions)(&s.Where)},
-		{"key", &s.Key},
-		{"lanes", &s.Lanes},
-		{"lease", &s.Lease},
-		{"attempts", (*attempts)(&s.MaxAttempts)},
-		{"delay", (*flagtype.Delay)(&s.Delay)},
-		{"after", (*flagtype.Position)(&s.After)},
-	}
-}
-
-func ruleKeys(r *oncelog.RetentionRule) []key {
-	return []key{
-		{"max-age", &r.MaxAge},
-		{"max-events", &r.MaxEvents},
-		{"max-bytes", (*flagtype.Size)(&r.MaxBytes)},
-		{"keep-keys", &r.KeepKeys},
-		{"forever", &r.Forever},
-	}
-}
 
 // set stores a TOML value in the field. The error completes the words "must be".
 func (k key) set(value any) (err error) {
@@ -311,15 +238,30 @@ func (k key) shown() string {
 	return cmp.Or(text, "none")
 }
 
+// copyKeys copies the fields of some keys between two values of the same type. The last argument gets each key of to.
+func copyKeys[T any](keysOf func(*T) []key, from, to *T, isCopied func(key) bool) {
+	sources := keysOf(from)
+	for i, k := range keysOf(to) {
+		if isCopied(k) {
+			reflect.ValueOf(k.field).Elem().Set(reflect.ValueOf(sources[i].field).Elem())
+		}
+	}
+}
+
+func (k key) isZero() bool { return reflect.ValueOf(k.field).Elem().IsZero() }
+
 // difference is a key whose value in the cluster isn't the one in the file.
-type difference struct{ key, from, to string }
+type difference struct {
+	key, from, to string
+	role          role
+}
 
 // differences compares two values of the same type.
 func differences[T any](keysOf func(*T) []key, from, to T) (all []difference) {
 	old := keysOf(&from)
 	for i, k := range keysOf(&to) {
 		if old[i].text() != k.text() {
-			all = append(all, difference{k.name, old[i].shown(), k.shown()})
+			all = append(all, difference{k.name, old[i].shown(), k.shown(), k.role})
 		}
 	}
 	return all

@@ -51,7 +51,7 @@ func (p *Plan) planChange(m listed[oncelog.Meter]) {
 	p.needAdmin(m.table, changed[0].key)
 }
 
-func protectionKeys(protect *bool) []key { return []key{{protectKey, protect}} }
+func protectionKeys(protect *bool) []key { return []key{{name: protectKey, field: protect}} }
 
 // revised returns a meter with the topics, conditions and aliases of a file. A list that the file omits stays.
 func revised(has, want oncelog.Meter) oncelog.Meter {

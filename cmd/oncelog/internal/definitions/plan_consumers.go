@@ -1,8 +1,8 @@
 package definitions
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
@@ -19,38 +19,23 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 	remedy := fmt.Sprintf("add a second consumer with a new name and after = %d, which is this one's position", existing.Done)
 	has := existing.ConsumerSettings
 	changed := differences(consumerKeys, completed(has, has), completed(c.want, has))
-	// A node keeps what a request leaves out, so only the differences are sent.
-	var put oncelog.ConsumerSettings
 	var reselects string
 	for _, d := range changed {
-		switch d.key {
-		case "key", "lanes":
+		switch {
+		case d.role == fixed:
 			p.refuse(c.table, d.key, "%s can't change from %s to %s; %s", d.key, d.from, d.to, remedy)
 			return
-		case "source":
-			if c.want.Source == "" {
-				p.refuse(c.table, "", "a source can't be removed; write source = %s, or %s", quote(has.Source), remedy)
-				return
-			}
-			put.Source = c.want.Source
+		case d.key == "source" && c.want.Source == "":
+			p.refuse(c.table, "", "a source can't be removed; write source = %s, or %s", quote(has.Source), remedy)
+			return
+		case d.role == selects:
 			reselects = d.key
-		case "topic":
-			put.Topics = topicsOf(c.want)
-			reselects = d.key
-		case "where":
-			put.Where = append([]string{}, c.want.Where...) // nil would keep the conditions
-			reselects = d.key
-		case "lease":
-			put.Lease = c.want.Lease
-		case "delay":
-			put.Delay = c.want.Delay
-		case "attempts":
-			put.MaxAttempts = c.want.MaxAttempts
 		}
 	}
 	if len(changed) == 0 {
 		return
 	}
+	put := putOf(c.want, changed)
 	p.Problems = append(p.Problems, c.blame(query.CheckStrictly(put.Where))...)
 	step := Step{Action: Change, Detail: describe(changed), sets: put}
 	switch {
@@ -68,6 +53,16 @@ func (p *Plan) planConsumer(c listed[oncelog.ConsumerSettings]) {
 		step.Detail += ", can turn failing events into dead letters"
 	}
 	p.add(c.table, step)
+}
+
+// putOf returns only the changed settings, because a node keeps what a request leaves out.
+func putOf(want oncelog.ConsumerSettings, changed []difference) (put oncelog.ConsumerSettings) {
+	want.Topics = topicsOf(want)
+	want.Where = append([]string{}, want.Where...) // nil would keep the conditions
+	copyKeys(consumerKeys, &want, &put, func(k key) bool {
+		return slices.ContainsFunc(changed, func(d difference) bool { return d.key == k.name })
+	})
+	return put
 }
 
 func (p *Plan) planNewConsumer(c listed[oncelog.ConsumerSettings]) {
@@ -91,11 +86,8 @@ func (p *Plan) listOmittedSettings() {
 		if has == nil {
 			continue
 		}
-		defaults := oncelog.ConsumerSettings{Lease: oncelog.DefaultLease, MaxAttempts: oncelog.NoLimit}
-		set := oncelog.ConsumerSettings{Lease: cmp.Or(has.Lease, defaults.Lease), MaxAttempts: cmp.Or(has.MaxAttempts, defaults.MaxAttempts)}
-		set.Delay = has.Delay
-		for _, d := range differences(consumerKeys, defaults, set) {
-			if c.values[d.key] == nil {
+		for _, d := range differences(consumerKeys, consumerDefaults, completed(has.ConsumerSettings, consumerDefaults)) {
+			if d.role == adjusts && c.values[d.key] == nil {
 				p.add(c.table, Step{Action: Leave, Detail: d.key + " " + d.to + " isn't in the file"})
 			}
 		}
@@ -105,12 +97,11 @@ func (p *Plan) listOmittedSettings() {
 // completed returns the settings that a consumer should have, in one spelling. The selection counts as a whole, and the
 // other settings stay if they're omitted.
 func completed(want, has oncelog.ConsumerSettings) oncelog.ConsumerSettings {
-	return oncelog.ConsumerSettings{
-		Topics: asSet(topicsOf(want)), Source: want.Source, Where: asSet(query.Canonical(want.Where)),
-		Key: cmp.Or(want.Key, has.Key), Lanes: cmp.Or(want.Lanes, has.Lanes),
-		Lease: cmp.Or(want.Lease, has.Lease), MaxAttempts: cmp.Or(want.MaxAttempts, has.MaxAttempts),
-		Delay: cmp.Or(want.Delay, has.Delay),
-	}
+	want.Topics = asSet(topicsOf(want))
+	want.Where = asSet(query.Canonical(want.Where))
+	want.After = 0 // an existing consumer ignores it
+	copyKeys(consumerKeys, &has, &want, func(k key) bool { return k.role != selects && k.isZero() })
+	return want
 }
 
 func topicsOf(s oncelog.ConsumerSettings) oncelog.TopicPatterns {

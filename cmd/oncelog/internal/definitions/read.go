@@ -159,13 +159,6 @@ func (t table) fill(keys []key) (problems Problems) {
 	return problems
 }
 
-// keyNames translates the API's names of fields.
-var keyNames = strings.NewReplacer(
-	"/topics", "/topic", "/aliases", "/alias", "/also/sum", "/also-sum", "/also/", "/",
-	"lease_seconds", "lease", "max_attempts", "attempts",
-	"max_age_seconds", "max-age", "max_events", "max-events", "max_bytes", "max-bytes", "keep_keys_seconds", "keep-keys",
-	"a whole number of at least 60", "at least 1m", "1 to 3600", "1s to 1h")
-
 // blame assigns an error of a validation to the lines of its keys. It returns nil for nil.
 func (t table) blame(err error) (problems Problems) {
 	if err == nil {
@@ -182,7 +175,7 @@ func (t table) blame(err error) (problems Problems) {
 		return Problems{t.problem("", "%v", err)}
 	}
 	for _, field := range invalid.Fields {
-		key, _, _ := strings.Cut(strings.TrimPrefix(keyNames.Replace(field.Pointer), "/"), "/")
+		key := KeyOf(field.Pointer)
 		problems = append(problems, t.problem(key, "%s", strings.TrimSpace(key+" "+keyNames.Replace(field.Detail))))
 	}
 	return problems
@@ -190,7 +183,7 @@ func (t table) blame(err error) (problems Problems) {
 
 func (f *File) addSchema(t table) Problems {
 	var path, inline string
-	if problems := t.fill([]key{{"file", &path}, {"json", &inline}}); problems != nil {
+	if problems := t.fill([]key{{name: "file", field: &path}, {name: "json", field: &inline}}); problems != nil {
 		return problems
 	}
 	if (path == "") == (inline == "") {
@@ -222,7 +215,7 @@ func (f *File) addSchema(t table) Problems {
 func (f *File) addMeter(t table) Problems {
 	m := oncelog.Meter{Name: t.name}
 	var thresholds map[string]any
-	if problems := t.fill(append(meterKeys(&m), key{protectKey, new(bool)}, key{thresholdsKey, &thresholds})); problems != nil {
+	if problems := t.fill(append(meterKeys(&m), key{name: protectKey, field: new(bool)}, key{name: thresholdsKey, field: &thresholds})); problems != nil {
 		return problems
 	}
 	if thresholds != nil && len(t.values) == 1 {

@@ -54,6 +54,7 @@ func TestAMistakeGetsItsLineAndARemedy(t *testing.T) {
 		{"[retention.a] | max-events = 1.000", `2: retention a: max-events must be a whole number`},
 		{"[retention.a] | max-bytes = 1.000", `2: retention a: max-bytes must be a number of bytes`},
 		{"[retention.a] | max-age = '2d' | keep-keys = '1d'", `3: retention a: keep-keys must be at least max-age`},
+		{"[consumer.c] | delay = '400d'", `2: consumer c: delay must be 0 to 31536000`},
 		{"[consumer.c] | lease = '2h'", `2: consumer c: lease must be 1s to 1h`},
 		{"[consumer.c] | topic = []", `2: consumer c: topic must have 1 to 100 topics`},
 		{"[consumer.c] | to = 'https://u:hunter2@localhost'", `2: consumer c: "to" is a setting of each worker; pass --to`},

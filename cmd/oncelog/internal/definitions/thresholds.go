@@ -16,7 +16,7 @@ func (f *File) addThresholds(m listed[oncelog.Meter], values map[string]any) Pro
 	t := table{thresholdsKey, m.name, m.place.of(thresholdsKey), values}
 	var want oncelog.Thresholds
 	var off bool
-	if problems := t.fill(append(thresholdKeys(&want), key{"off", &off})); problems != nil {
+	if problems := t.fill(append(thresholdKeys(&want), key{name: "off", field: &off})); problems != nil {
 		return problems
 	}
 	if off && !want.IsZero() {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -189,26 +189,9 @@ func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error 
 	if output == cli.OutputJSON {
 		return c.PrintJSON(wire.AppendConsumer(nil, s))
 	}
-	attempts := "until the event is done"
-	if isLimited(s.MaxAttempts) {
-		attempts = strconv.Itoa(s.MaxAttempts)
-	}
 	t := c.NewTable()
 	t.AppendRow([]any{"name", s.Name})
-	t.AppendRow([]any{"topics", topicsText(s.Topics)})
-	if s.Source != "" {
-		t.AppendRow([]any{"source", s.Source})
-	}
-	for _, condition := range s.Where {
-		t.AppendRow([]any{"where", condition})
-	}
-	t.AppendRow([]any{"key", s.Key})
-	t.AppendRow([]any{"lanes", s.Lanes})
-	t.AppendRow([]any{"lease", flagtype.DurationText(s.Lease)})
-	t.AppendRow([]any{"attempts", attempts})
-	if s.Delay > 0 {
-		t.AppendRow([]any{"delay", flagtype.DurationText(s.Delay)})
-	}
+	definitions.ShowConsumer(&s.ConsumerSettings, func(label, text string) { t.AppendRow([]any{label, text}) })
 	t.AppendRow([]any{"done up to", s.Done})
 	t.AppendRow([]any{"to do", lagText(s.Lag)})
 	t.AppendRow([]any{"oldest", waitText(s.Oldest)})

@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/spf13/pflag"
@@ -10,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -27,10 +29,7 @@ func (o *consumeOptions) checkDead(flags *pflag.FlagSet, name string, command []
 
 // rejectChanges returns an error if a flag changes the consumer, or is among others. mode is the flag that forbids it.
 func rejectChanges(flags *pflag.FlagSet, mode string, others ...string) error {
-	changing := []string{
-		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "delay", "after", "change-topics",
-	}
-	for _, flag := range append(changing, others...) {
+	for _, flag := range slices.Concat(definitions.ConsumerFlags(), []string{"no-where", "change-topics"}, others) {
 		if flags.Changed(flag) {
 			return cli.Usagef("--%s: leave it out, because --%s doesn't change the consumer", flag, mode)
 		}

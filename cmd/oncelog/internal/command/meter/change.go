@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -57,14 +58,12 @@ charges.`,
 	o.flags = cmd.Flags()
 	flagtype.ListVarP(o.flags, &o.topics, "topic", "t", "count the events of these topics, including the current ones")
 	o.flags.StringArrayVar(&o.where, "where", nil, "only count events that meet a `condition`; repeat it for more, or give '' for none")
-	flagtype.ListVar(o.flags, &o.aliases, "alias", aliasHelp+"; '' for none")
+	flagtype.ListVar(o.flags, &o.aliases, "alias", definitions.AliasHelp+"; '' for none")
 	o.flags.BoolVar(&o.protect, "protect", false, "reject the meter's removal, until you use --protect=false")
 	o.flags.BoolVar(&o.dryRun, "dry-run", false, "only check the change, and print its warnings")
 	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&o.Targets, cli.TopicNames)) // the flag exists
 	return cmd
 }
-
-const aliasHelp = "other `names` for an amount, as in usd=cost, which counts cost as usd"
 
 func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client.Client, name string) error {
 	change, err := o.change()

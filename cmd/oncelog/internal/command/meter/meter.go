@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -292,24 +293,8 @@ removed balance back, or replaces one without a pause. Use the position that
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
-	flagtype.ListVarP(flags, (*[]string)(&m.Topics), "topic", "t",
-		"count the events of these topics, or of topics with a prefix, such as 'usage.*'")
-	flags.StringArrayVar(&m.Where, "where", nil,
-		"only count events that meet a `condition`, such as 'status<400'; repeat it for more")
-	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
+	definitions.DeclareMeter(flags, &m)
 	sum.Wrap(flags.Lookup("sum"))
-	flagtype.ListVar(flags, &m.Also.Sum, "also-sum", "further `fields` to add up")
-	flagtype.ListVar(flags, &m.Also.Min, "min", "keep the least number in these `fields`")
-	flagtype.ListVar(flags, &m.Also.Max, "max", "keep the greatest number in these `fields`")
-	flagtype.ListVar(flags, &m.Also.Avg, "avg", "keep the mean of these `fields`")
-	flagtype.ListVar(flags, &m.Also.Last, "last", "keep the latest number in these `fields`, by timestamp")
-	flagtype.ListVar(flags, &m.Aliases, "alias", aliasHelp)
-	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
-	flags.StringVar(&m.Window, "window", "",
-		"one total for each minute, hour, day, week, month, year, or duration such as 6h (default: one for all time)")
-	flags.StringVar(&m.Keep, "keep", "", "remove a row once its window has been over for this `duration`, such as 2h or 90d")
-	flags.StringVar(&m.Zone, "zone", "", "time zone for --window or for statements, such as Europe/Berlin (default UTC)")
-	flags.StringVar(&m.Grants, "grants", "", "keep balances, whose allowances and credit come from this `topic`")
 	flags.StringVar(&after, "after", "", "with --grants: count the stored events after this `position`; 0 for all")
 	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&q.Targets, cli.TopicNames)) // the flag exists
 	return cmd

@@ -119,7 +119,7 @@ func (w *columnTwins) compare(t *rapid.T) {
 
 // TestColumnsChangeNoTotal is the long version of this test.
 func TestColumnsChangeNoTotalInAFewLogs(t *testing.T) {
-	_, fromColumns := checkColumnTwins(t, 3)
+	_, fromColumns := checkColumnTwins(t, scaled(3))
 	require.Positive(t, fromColumns)
 }
 

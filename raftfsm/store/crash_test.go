@@ -223,7 +223,7 @@ func TestCrashWithoutFlushIsAPrefix(t *testing.T) {
 func TestAFullMemtableEndsBetweenTransactions(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const flushes = 12
+	flushes := max(2, scaled(12))
 	disk := vfs.NewCrashableMem()
 	s := openStore(t, disk)
 	random := rand.New(rand.NewPCG(7, 8))

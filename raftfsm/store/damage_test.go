@@ -108,7 +108,7 @@ func TestFlippedBits(t *testing.T) {
 	for _, path := range stop.files(t) {
 		info, err := stop.disk.Stat(path)
 		require.NoError(t, err)
-		for at := int64(0); at < info.Size(); at += max(1, info.Size()/40) {
+		for _, at := range someBelow(t, info.Size(), max(1, info.Size()/40)) {
 			disk := stop.copy()
 			flip(t, disk, path, at)
 			if stop.reportsDamage(t, disk, fmt.Sprintf("byte %d of %s", at, path)) {
@@ -116,7 +116,7 @@ func TestFlippedBits(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, rejections, 100, "the damage had an effect")
+	require.Greater(t, rejections, scaled(100), "the damage had an effect")
 }
 
 // TestTruncatedAndMissingFiles truncates and removes every file.

@@ -55,7 +55,7 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 // goroutines spin, so it would take a hundred times as long next to other tests.
 func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 	testenv.SkipShort(t)
-	filters := make([]*rowFilter, 20_000)
+	filters := make([]*rowFilter, scaled(20_000))
 	for i := range filters {
 		filters[i] = newRowFilter(t, 64)
 	}

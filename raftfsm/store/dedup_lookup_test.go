@@ -309,7 +309,11 @@ func requireDamageIsNoticed(t *testing.T, budget int64, parts int) {
 	require.NoError(t, err)
 	noticed := 0
 	// The steps are small near the end, where the small parts are.
+	var backs []int64
 	for back := int64(1); back <= file.Size(); back += 10 + back/10 {
+		backs = append(backs, back)
+	}
+	for _, back := range someOf(t, backs) {
 		disk := intact.CrashClone(vfs.CrashCloneCfg{})
 		s, err := openUncompared(t, disk, budget)
 		require.NoError(t, err)

@@ -83,7 +83,7 @@ func readLate(t *testing.T, s *Store, q oncelog.Query) (found []uint64, pages in
 func TestFilteredReads(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for name, arrival := range arrivals {
+	for name, arrival := range someNamed(t, arrivals) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t, vfs.NewMem())

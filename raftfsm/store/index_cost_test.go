@@ -100,7 +100,7 @@ func TestASteadyCustomersLastErrorCostsNoScan(t *testing.T) {
 
 func TestAShortSpanCostsNoMoreWithTheIndex(t *testing.T) {
 	t.Parallel()
-	for name, lateEvery := range map[string]int{"sorted": 1 << 30, "late events": 3000} {
+	for name, lateEvery := range someNamed(t, map[string]int{"sorted": 1 << 30, "late events": 3000}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			callOf := func(n int) call {
@@ -233,7 +233,7 @@ func TestALateSearchOfUnsortedEventsAdvancesFar(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const events = 60_000
-	s := openStore(t, vfs.NewMem())
+	s := openForManyEvents(t)
 	addCalls(t, s, 0, events, func() int { return 40 }, func(n int) call {
 		return call{customer: "c", status: strings.Repeat("x", 200), second: n * 7919 % events}
 	})
@@ -294,7 +294,7 @@ func TestAListNeverReadsMuchMoreWithTheIndex(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const events = 30_000
-	for name, secondOf := range map[string]func(random *rand.Rand, n int) int{
+	for name, secondOf := range someNamed(t, map[string]func(random *rand.Rand, n int) int{
 		"sorted":     func(_ *rand.Rand, n int) int { return n },
 		"many ties":  func(_ *rand.Rand, n int) int { return n - n%7000 },
 		"jitter":     func(random *rand.Rand, n int) int { return n + random.IntN(300) },
@@ -306,7 +306,7 @@ func TestAListNeverReadsMuchMoreWithTheIndex(t *testing.T) {
 			}
 			return n
 		},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			random := testenv.NewRand(t).Rand

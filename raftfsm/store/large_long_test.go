@@ -115,3 +115,10 @@ func TestBlocksAreWrittenOnce(t *testing.T) {
 	require.Equal(t, written, tablesOfBlocks(t, s, -1))
 	require.Len(t, written, sublevels)
 }
+
+func TestAnImportIsSortedInFewPasses(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	requireSortedInFewPasses(t, read.RunEvents/4)
+	requireSortedInFewPasses(t, read.RunEvents+read.RunEvents/8) // this one needs several runs
+}

@@ -153,8 +153,8 @@ func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...strin
 	require.Equal(t, refused, meters[0].Refused)
 	require.NoError(t, s.Close())
 
-	seen := make(map[uint64]bool)
-	for i, crash := range crashes {
+	seen, tried := make(map[uint64]bool), someOf(t, crashes)
+	for i, crash := range tried {
 		s := openWithRowCache(t, crash.disk, int64(i%2))
 		from := s.Applied().Index
 		seen[from] = true
@@ -167,7 +167,10 @@ func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...strin
 		require.Equal(t, rows, rowsOf(t, s), crash.op)
 		require.NoError(t, s.Close())
 	}
-	require.Len(t, seen, len(log)+1, "there was a power loss after each entry")
+	require.Greater(t, len(seen), 1, "the power losses came after different entries")
+	if len(tried) == len(crashes) {
+		require.Len(t, seen, len(log)+1, "there was a power loss after each entry")
+	}
 }
 
 // A purge compacts until the tables look merged, so it must find the same tables in a range as Pebble
@@ -175,7 +178,7 @@ func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...strin
 func TestPurgesOfRowsEnd(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
-	for seed := range uint64(40) {
+	for _, seed := range someBelow[uint64](t, 40, 1) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random, s := rand.New(rand.NewPCG(seed, 1)), openStore(t, vfs.NewMem())
 			number := uint32(1)

@@ -75,7 +75,7 @@ func trim(t anyT, s *Store, topic string, keep Keep) Trim {
 func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, name := range []string{"sorted", "random"} {
+	for _, name := range someOf(t, []string{"sorted", "random"}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t, vfs.NewMem())

@@ -236,8 +236,8 @@ func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const from = 2 * view.StepEntries
-	for _, topics := range [][]string{nil, {"most"}} {
-		s := openStore(t, vfs.NewMem())
+	for _, topics := range someOf(t, [][]string{nil, {"most"}}) {
+		s := openForManyEvents(t)
 		s.stopBackground()
 		fillLone(t, s, 2*from)
 		q := oncelog.Query{Topics: topics, Since: loneTime(from + 1), Limit: 1}
@@ -251,7 +251,7 @@ func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const from = 3 * view.StepEntries
-	s := openStore(t, vfs.NewMem())
+	s := openForManyEvents(t)
 	s.stopBackground()
 	fillLone(t, s, 2*from)
 	q := oncelog.Query{Since: loneTime(from), Limit: 1}
@@ -269,7 +269,7 @@ func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
 func TestRangesOfTimeInManyBlocksAgainstTheModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for name, stamp := range timeShapes() {
+	for name, stamp := range someNamed(t, timeShapes()) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			random := testenv.NewRand(t)

@@ -213,7 +213,7 @@ func TestRemovedEventsAreStillDuplicates(t *testing.T) {
 func TestDiskSpaceComesBack(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, keepOther := range []bool{false, true} {
+	for _, keepOther := range someOf(t, []bool{false, true}) {
 		fs := vfs.NewMem()
 		s := openStore(t, fs)
 		random := rand.New(rand.NewPCG(1, 1))

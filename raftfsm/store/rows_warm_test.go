@@ -111,7 +111,7 @@ func TestNoResultDependsOnWarmingTheCache(t *testing.T) {
 		return results
 	}
 	want := run(t, 0, false)
-	for _, cacheBytes := range []int64{0, 1, 32 << 10} {
+	for _, cacheBytes := range someOf(t, []int64{0, 1, 32 << 10}) {
 		require.Equal(t, want, run(t, cacheBytes, true), "a cache of %d bytes", cacheBytes)
 	}
 }

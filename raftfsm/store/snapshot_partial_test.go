@@ -106,7 +106,10 @@ func TestNoDamagedTableOfACopyIsAccepted(t *testing.T) {
 		require.NoError(t, p.Discard(t.Context()))
 	}
 	for _, f := range c.files {
-		for at := int64(0); strings.HasSuffix(f.name, ".sst") && at < f.size; at += 47 {
+		if !strings.HasSuffix(f.name, ".sst") {
+			continue
+		}
+		for _, at := range someBelow(t, f.size, 47) {
 			flip(t, c.fs, c.fs.PathJoin(c.dir, f.name), at)
 			requireRejected(f.name, at)
 			flip(t, c.fs, c.fs.PathJoin(c.dir, f.name), at)

@@ -93,10 +93,10 @@ func requireReserve(t *testing.T, s *Store) {
 
 func TestAPurgeWaitsWhileACheckpointKeepsTheOldTables(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(*crowdedDisk, io.Closer) error{
+	for name, end := range someNamed(t, map[string]func(*crowdedDisk, io.Closer) error{
 		"the checkpoint is closed": func(_ *crowdedDisk, c io.Closer) error { return c.Close() },
 		"the disk grows":           func(d *crowdedDisk, _ io.Closer) error { d.size.Store(1 << 30); return nil },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			withCrowdedDisk(t, func(t *testing.T, s *Store, disk *crowdedDisk) {
 				c, err := s.Checkpoint()

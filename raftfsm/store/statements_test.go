@@ -168,8 +168,9 @@ const longStory = 4000
 func TestAccountsDontDependOnTransactions(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for seed, count := range []int{longStory, 300, 300, 300, 300, 300} {
-		events := drawBookings(uint64(seed), count)
+	counts := []int{longStory, 300, 300, 300, 300, 300}
+	for _, seed := range someBelow(t, uint64(len(counts)), 1) {
+		events := drawBookings(seed, counts[seed])
 		first := append([]Step{creatingAccounts(t, 1)}, append(events[:20:20], creatingAccounts(t, 2))...)
 		rest := slices.Concat(events[20:100], []Step{building(2, 0, 90), building(2, 0, 95)},
 			events[100:200], []Step{building(2, 90, 250)}, events[200:])

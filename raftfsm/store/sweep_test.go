@@ -265,7 +265,7 @@ func TestCrashAtEachStepOfASweep(t *testing.T) {
 			require.NotEmpty(t, crashes)
 			require.NoError(t, s.Close())
 
-			for _, crash := range crashes {
+			for _, crash := range someOf(t, crashes) {
 				s := openStore(t, crash.disk)
 				if s.Applied() != want.Applied {
 					require.Equal(t, before, s.State(), crash.op)

@@ -77,7 +77,7 @@ func TestPagesOfAnImportMatchAPlainSort(t *testing.T) {
 		{Where: []string{"n=1"}},
 		{After: 500, Since: time.Unix(1_700_000_000, 3*day), Until: time.Unix(1_700_000_000, 25*day)},
 	}
-	for seed := range uint64(24) {
+	for _, seed := range someBelow[uint64](t, 24, 1) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			s, m := openStore(t, vfs.NewMem()), newMonthImport(seed, []int{5, 40, 100}[seed%3], 400)
@@ -116,19 +116,21 @@ func TestPagesOfAnImportMatchAPlainSort(t *testing.T) {
 	}
 }
 
-func TestAnImportIsSortedInFewPasses(t *testing.T) {
+// TestAnImportIsSortedInFewPasses is the long version of this test.
+func TestASmallImportIsSortedInFewPasses(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	// The largest import needs several runs.
-	for _, events := range []int{read.RunEvents / 4, read.RunEvents + read.RunEvents/8} {
-		s := openStore(t, vfs.NewMem())
-		newMonthImport(1, 200, 0).add(t, s, events)
-		all := collect(t, s, oncelog.Query{})
-		for _, q := range []oncelog.Query{{Order: oncelog.ByTime, Limit: read.BulkPage + 1}, {Order: oncelog.ByTimeDescending}} {
-			want := ids(naive(all, oncelog.Query{Order: q.Order}))
-			visits := visitsOf(s, func() { require.True(t, slices.Equal(want, pagedIDs(t, s, q))) })
-			require.Less(t, visits, events/2, "%d events by %v", events, q.Order)
-		}
+	requireSortedInFewPasses(t, read.RunEvents/16)
+}
+
+func requireSortedInFewPasses(t *testing.T, events int) {
+	s := openForManyEvents(t)
+	newMonthImport(1, 200, 0).add(t, s, events)
+	all := collect(t, s, oncelog.Query{})
+	for _, q := range []oncelog.Query{{Order: oncelog.ByTime, Limit: read.BulkPage + 1}, {Order: oncelog.ByTimeDescending}} {
+		want := ids(naive(all, oncelog.Query{Order: q.Order}))
+		visits := visitsOf(s, func() { require.True(t, slices.Equal(want, pagedIDs(t, s, q))) })
+		require.Less(t, visits, events/2, "%d events by %v", events, q.Order)
 	}
 }
 

@@ -60,7 +60,7 @@ func timeShapes() map[string]func(k uint64) int64 {
 // late. It compares the pages with all events that existed at the start, sorted by time.
 func TestEventsByTime(t *testing.T) {
 	t.Parallel()
-	for name, stamp := range timeShapes() {
+	for name, stamp := range someNamed(t, timeShapes()) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t, vfs.NewMem())

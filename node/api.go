@@ -50,13 +50,13 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		ShutdownDelay:  n.config.ShutdownDelay,
 		MaxConnections: most,
 		TempDir:        n.config.DataDir,
-		TempRoom:       n.tempRoom,
+		TempRoom:       n.tempSpace,
 	})
 }
 
-// tempRoom returns how much of the disk the API may use for waiting results. It leaves twice the reserve, because
+// tempSpace returns how much of the disk the API may use for waiting results. It leaves twice the reserve, because
 // the events of these uploads need room too.
-func (n *Node) tempRoom() int64 {
+func (n *Node) tempSpace() int64 {
 	free, err := n.disk.Free()
 	if err != nil {
 		return 0

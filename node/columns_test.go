@@ -124,7 +124,7 @@ func TestColumnsCountInTheDiskUsageButNotInACopy(t *testing.T) {
 		size, err := n.group.Store.Size()
 		require.NoError(collect, err)
 		s := membership.Status{DiskFree: 1}
-		n.addRoom(&s)
+		n.addSpace(&s)
 		require.Equal(collect, size+uint64(file.Size()), s.StoreBytes)
 		require.Equal(collect, size+uint64(n.config.DiskReserve)-1, s.CopyLacksBytes)
 		require.InDelta(collect, s.StoreBytes, metric(t, n, "oncelog_store_size_bytes", ""), 0)

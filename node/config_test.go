@@ -64,13 +64,13 @@ func TestConfigNamesTheFieldAtFault(t *testing.T) {
 // A new volume of 200 MB has enough space. The node's reserve is a share of the volume's size.
 func TestASmallDiskHasASmallReserve(t *testing.T) {
 	t.Parallel()
-	free, reserve, err := datadir.DiskRoom(t.TempDir())
+	free, reserve, err := datadir.DiskSpace(t.TempDir())
 	require.NoError(t, err)
 	require.Positive(t, free)
 	require.Positive(t, reserve)
 	n := start(t, testNode(t, "n1"))
 	require.Equal(t, reserve, n.disk.Reserve)
-	_, _, err = datadir.DiskRoom("/no/such/directory")
+	_, _, err = datadir.DiskSpace("/no/such/directory")
 	require.ErrorContains(t, err, "/no/such/directory")
 }
 

@@ -23,7 +23,7 @@ import (
 // openStores opens the store and the Raft log, and checks that they belong to this node.
 func (n *Node) openStores() (err error) {
 	if n.config.DiskReserve == 0 {
-		_, reserve, err := datadir.DiskRoom(n.config.DataDir)
+		_, reserve, err := datadir.DiskSpace(n.config.DataDir)
 		if err != nil {
 			return err
 		}

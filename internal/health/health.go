@@ -105,12 +105,12 @@ func silentOf(f *oncelog.Frame) []oncelog.Member {
 func healthOfDisks(f *oncelog.Frame) oncelog.Health {
 	c := &f.Cluster
 	running, _ := partition(c.Nodes, func(m oncelog.Member) bool { return m.Status != oncelog.Left && !m.SeenAt.Before(f.At) })
-	full, roomy := partition(running, func(m oncelog.Member) bool { return m.DiskLow })
-	h := healthOfVoters(f, len(roomy))
+	full, withSpace := partition(running, func(m oncelog.Member) bool { return m.DiskLow })
+	h := healthOfVoters(f, len(withSpace))
 	silent := silentOf(f)
 	switch {
 	case len(full) == 0 || h.Tone == oncelog.Bad:
-	case len(roomy) == 0:
+	case len(withSpace) == 0:
 		return oncelog.Health{
 			Tone: oncelog.Bad,
 			Text: fmt.Sprintf("%s, %s leads, the disks are nearly full, nothing can be stored.", nodesThatRun(f), c.Leader),

@@ -47,15 +47,15 @@ func ReadAll(source io.Reader, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	room := len(byteOrderMark) + limit + 1
-	raw, err := io.ReadAll(io.LimitReader(r, int64(room)))
+	tooLong := len(byteOrderMark) + limit + 1
+	raw, err := io.ReadAll(io.LimitReader(r, int64(tooLong)))
 	if err != nil {
 		return nil, err
 	}
 	// A program that doesn't know the mark keeps it as text, and the next editor adds another one.
 	text := bytes.TrimLeft(raw, byteOrderMark)
 	switch {
-	case len(raw) == room || len(text) > limit:
+	case len(raw) == tooLong || len(text) > limit:
 		return nil, fmt.Errorf("%w: it has more than %d KiB", ErrTooLarge, limit>>10)
 	case bytes.IndexByte(text[:min(len(text), 2)], 0) >= 0: // A secret would otherwise become another one, in silence.
 		return nil, errors.New("the input has a zero byte, like UTF-16 without a byte order mark; save it as UTF-8")

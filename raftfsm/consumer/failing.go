@@ -338,13 +338,13 @@ func (c *Change) Retry(r *Retry) (retried uint64, _ error) {
 		return 0, ErrUnknown
 	}
 	// There is room for all dead letters next to the events that were set aside in the usual way.
-	room := uint64(max(maxDeadLetters+MaxAside-own.Aside(), 0))
+	most := uint64(max(maxDeadLetters+MaxAside-own.Aside(), 0))
 	var left []uint64
 	for _, id := range own.Dead {
 		isWanted := len(r.IDs) == 0 || slices.Contains(r.IDs, id)
 		// A worker for dead letters may have the event. After a seek, its lane may be retrying it.
 		isRunning := own.IsRedelivering(id, true, c.Tick) || own.FindFailing(id) != nil
-		if !isWanted || isRunning || retried == room {
+		if !isWanted || isRunning || retried == most {
 			left = append(left, id)
 			continue
 		}

@@ -355,7 +355,7 @@ func TestTheIndexLeavesTheDiskReserve(t *testing.T) {
 	s, err := Open("store", Options{FS: smallDisk{vfs.NewMem(), 1 << 20}, DiskReserve: 2 << 20, Index: []string{"customer"}})
 	require.NoError(t, err)
 	publishCalls(t, s, 100, 0)
-	require.ErrorIs(t, s.indexer.Live().Update(t.Context(), view.Unpaced), fieldindex.ErrNoRoom)
+	require.ErrorIs(t, s.indexer.Live().Update(t.Context(), view.Unpaced), fieldindex.ErrNoSpace)
 	require.Equal(t, []uint64{7}, ids(collect(t, s, customer7)))
 	require.NoError(t, s.Close())
 }

@@ -23,7 +23,7 @@ func (t *meterTxn) writeHolds() error {
 		return nil
 	}
 	ledger := &t.holds
-	if err := makeRoom(t.batch, ledger.ChangedHolds()); err != nil {
+	if err := growBatch(t.batch, ledger.ChangedHolds()); err != nil {
 		return err
 	}
 	added, err := commitLedger(ledger, t.batch)
@@ -32,9 +32,9 @@ func (t *meterTxn) writeHolds() error {
 	return err
 }
 
-// makeRoom grows a batch for very many changes in one step. Doubling it again and again would take up to
+// growBatch grows a batch for very many changes in one step. Doubling it again and again would take up to
 // four times the memory.
-func makeRoom(batch *pebble.Batch, changes []meter.HoldChange) error {
+func growBatch(batch *pebble.Batch, changes []meter.HoldChange) error {
 	if len(changes) <= meter.MaxHolds/10 {
 		return nil
 	}

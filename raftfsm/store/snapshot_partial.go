@@ -99,7 +99,7 @@ func (p *Partial) receiveFiles(r io.Reader, arrived func(size int64)) (err error
 	last := ""
 	for range files {
 		// A copy can take hours, in which something else may use up the room.
-		if _, err := p.store.CheckRoom(uint64(max(left, 0))); err != nil {
+		if _, err := p.store.CheckSpace(uint64(max(left, 0))); err != nil {
 			return err
 		}
 		f, err := readFileHead(r, max(left, 0), last)
@@ -170,8 +170,8 @@ func (p *Partial) Discard(ctx context.Context) error {
 	return nil
 }
 
-// CheckRoom returns the free space that the disk needs for size more bytes and [Options.DiskReserve]. If it has
+// CheckSpace returns the free space that the disk needs for size more bytes and [Options.DiskReserve]. If it has
 // less, the error is an [oncelog.ErrDiskFull].
-func (s *Store) CheckRoom(size uint64) (needed uint64, err error) {
+func (s *Store) CheckSpace(size uint64) (needed uint64, err error) {
 	return size + s.opts.DiskReserve, checkDiskSpace(s.fs, s.dir, size, s.opts.DiskReserve)
 }

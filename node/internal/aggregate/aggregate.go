@@ -58,7 +58,7 @@ func NewRunner(s *store.Store) *Runner {
 		container:  new(machine.Container),
 		slowEvents: slowEvents,
 	}
-	r.memory.hasRoom = r.container.HasRoom
+	r.memory.canGrow = r.container.CanGrow
 	return r
 }
 

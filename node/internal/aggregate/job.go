@@ -122,7 +122,7 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bo
 			j.pacer.pause() // Pages that are waiting go first.
 		}
 		// A crowd of totals can fill a container with their folds, before any of them has merged one.
-		if more && j.share.memory.held.Load() >= largeBytes && !j.share.memory.hasRoom(0) {
+		if more && j.share.memory.held.Load() >= largeBytes && !j.share.memory.canGrow(0) {
 			return errNoMemory
 		}
 		mustShrink := rows.bytes > 0 && j.isLarge.Load()

@@ -30,15 +30,15 @@ type memory struct {
 	// held is the sum of all shares. collecting is locked while limitGarbage runs.
 	held       atomic.Int64
 	collecting sync.Mutex
-	// hasRoom reports whether the node's container has room for some bytes. promised is the sum for [share.promise].
-	hasRoom  func(bytes int) bool
+	// canGrow reports whether the node's container has room for some bytes. promised is the sum for [share.promise].
+	canGrow  func(bytes int) bool
 	promised atomic.Int64
 }
 
 func newMemory(limit int, patience time.Duration) *memory {
 	return &memory{
 		limit: limit, patience: patience, free: semaphore.NewWeighted(int64(limit)),
-		hasRoom: func(int) bool { return true },
+		canGrow: func(int) bool { return true },
 	}
 }
 
@@ -80,7 +80,7 @@ func (s *share) grow(ctx context.Context, bytes int) error {
 	if before == 0 || s.bytes>>20 == before>>20 {
 		return nil
 	}
-	err := s.awaitRoom(ctx, s.bytes-before)
+	err := s.awaitMemory(ctx, s.bytes-before)
 	if err != nil {
 		s.shrink(before) // or another worker would use the memory
 	}

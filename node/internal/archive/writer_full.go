@@ -90,7 +90,7 @@ func (w *writer) connect(ctx context.Context, full *Full) (point, error) {
 
 // saveFull runs in the upload's goroutine.
 func (w *writer) saveFull(ctx context.Context, path string, full *Full) error {
-	if err := w.place.keepRoom(ctx, full, w.Dir, w.DiskReserve); err != nil {
+	if err := w.place.keepReserve(ctx, full, w.Dir, w.DiskReserve); err != nil {
 		return err
 	}
 	// Corrupted backups would displace the intact ones, day by day.

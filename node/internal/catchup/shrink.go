@@ -54,13 +54,13 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 // CanSpareCopy reports whether the log's entries from an index onward can be copied to a new file, and still be kept
 // for the members and backups that need them.
 func (k *Keeper) CanSpareCopy(from uint64) bool {
-	return k.hasRoomToCopy(from) && !k.currentLimits().isExceededByCopy(k.Group.Truncation.SizeFrom(from))
+	return k.hasSpaceToCopy(from) && !k.currentLimits().isExceededByCopy(k.Group.Truncation.SizeFrom(from))
 }
 
-// hasRoomToCopy reports whether the log's entries from an index onward fit into a new file. A copy that fills
+// hasSpaceToCopy reports whether the log's entries from an index onward fit into a new file. A copy that fills
 // the disk would stop the node.
-func (k *Keeper) hasRoomToCopy(from uint64) bool {
-	return k.Disk.Room() > 2*uint64(k.Group.Truncation.SizeFrom(from).Disk)
+func (k *Keeper) hasSpaceToCopy(from uint64) bool {
+	return k.Disk.LastFree() > 2*uint64(k.Group.Truncation.SizeFrom(from).Disk)
 }
 
 // awaitWaste waits until the file is worth rewriting. It returns false if ctx ends first.
@@ -70,7 +70,7 @@ func (k *Keeper) awaitWaste(ctx context.Context) bool {
 		if !sleep.For(ctx, membership.UntilNext(interval)) {
 			return false
 		}
-		if k.hasRoomToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
+		if k.hasSpaceToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
 			checks++
 		} else {
 			checks = 0

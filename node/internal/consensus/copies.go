@@ -86,9 +86,9 @@ func (t *raftTransport) sendCopy(
 	switch {
 	case errors.Is(err, transfer.ErrUnreadable):
 		sent.Checkpoint().Verify(ctx)
-	case errors.Is(err, transfer.ErrNoRoom):
+	case errors.Is(err, transfer.ErrNoSpace):
 		_ = sent.Close() // room may take days, and the checkpoint keeps erasures pending
-		sender.AwaitRoom(ctx)
+		sender.AwaitSpace(ctx)
 	}
 	return err
 }

@@ -41,8 +41,8 @@ type pipeline struct {
 	transport *raftTransport
 	follower  raft.ServerID
 	responses chan raft.AppendFuture
-	// room is what is left of pipelinedBytes.
-	room *semaphore.Weighted
+	// budget is what is left of pipelinedBytes.
+	budget *semaphore.Weighted
 	// unconfirmed is the number of requests that Raft doesn't know to be accepted yet.
 	unconfirmed atomic.Int64
 	// open ends with the pipeline.
@@ -62,7 +62,7 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAd
 	}
 	p := &pipeline{
 		AppendPipeline: inner, transport: t, follower: id,
-		responses: make(chan raft.AppendFuture), room: semaphore.NewWeighted(pipelinedBytes),
+		responses: make(chan raft.AppendFuture), budget: semaphore.NewWeighted(pipelinedBytes),
 	}
 	p.open, p.end = context.WithCancel(context.Background())
 	go p.receive()
@@ -80,7 +80,7 @@ func (p *pipeline) AppendEntries(
 		sent := part // the future keeps a pointer to the request, so each part needs its own
 		// Count the part before waiting, so that Close resends it even if it never leaves.
 		p.unconfirmed.Add(1)
-		if err := p.room.Acquire(p.open, size(&sent)); err != nil {
+		if err := p.budget.Acquire(p.open, size(&sent)); err != nil {
 			return nil, raft.ErrPipelineShutdown
 		}
 		if future, err = p.AppendPipeline.AppendEntries(&sent, new(raft.AppendEntriesResponse)); err != nil {
@@ -122,7 +122,7 @@ func (p *pipeline) receive() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
-			p.room.Release(size(f.Request()))
+			p.budget.Release(size(f.Request()))
 			response := f.Response()
 			// Raft only looks at the response, not at the future's error.
 			if err := p.acknowledge(f); err != nil {

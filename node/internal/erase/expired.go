@@ -18,7 +18,7 @@ const (
 	roundPoll = time.Second
 )
 
-var errNoRoom = errors.New("the disk has no room for a copy of the Raft log")
+var errNoSpace = errors.New("the disk has no room for a copy of the Raft log")
 
 // SweepStore purges the store of what retention has removed so far, and returns the number of those events. If ctx
 // ends before that, it returns an [ErrPurging], and the sweep continues.
@@ -92,7 +92,7 @@ func (e *Eraser) cutLog(ctx context.Context, next time.Duration) (isComplete boo
 	}
 	cut := min(index, needed-1)
 	if !e.Keeper.CanSpareCopy(cut) {
-		return false, errNoRoom
+		return false, errNoSpace
 	}
 	return cut == index, g.CutLog(ctx, cut)
 }

@@ -14,7 +14,7 @@ import (
 // A busy node lets requests wait, instead of guessing how long they would take:
 //
 //  1. Requests wait in order in their queue, where they can still be rejected. The leader gets about a second of large
-//     batches, or one batch (hasRoom).
+//     batches, or one batch (leaderNeeds).
 //  2. A request that is still waiting is rejected once too little of its time is left (limitWait, rejectLate). Without a
 //     leader or disk space, it keeps waiting, and then gets that reason as its error.
 //  3. Such a rejection proves an overload, and so does a lack of memory. The node then also rejects bulk on arrival
@@ -137,8 +137,8 @@ func (p *Proposer) mostPromised(q *queue, timeout time.Duration, now time.Time) 
 	return max(least, pace.bytesIn(timeout/2, q.limit))
 }
 
-// hasRoom reports whether the leader needs the first piece of a queue. The caller must hold mu.
-func (p *Proposer) hasRoom(q *queue, now time.Time) bool {
+// leaderNeeds reports whether the leader needs the first piece of a queue. The caller must hold mu.
+func (p *Proposer) leaderNeeds(q *queue, now time.Time) bool {
 	if q != &p.large || q.pieces[0].hasBegun() {
 		return true
 	}

@@ -460,7 +460,7 @@ func (p *Proposer) nextBatch(q *queue) *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for yielded := false; ; {
-		if q.mayStart() && p.hasRoom(q, time.Now()) && p.mayNumber(q) {
+		if q.mayStart() && p.leaderNeeds(q, time.Now()) && p.mayNumber(q) {
 			if yielded || !q.isCrowded() {
 				break
 			}

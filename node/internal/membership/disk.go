@@ -31,9 +31,9 @@ type DiskGuard struct {
 	Cluster *Cluster
 	Logger  *slog.Logger
 
-	// low is set while the node accepts no events, and room is the free space at the last check.
-	low  atomic.Bool
-	room atomic.Uint64
+	// low is set while the node accepts no events, and lastFree is the free space at the last check.
+	low      atomic.Bool
+	lastFree atomic.Uint64
 }
 
 // Err returns errDiskLow if there is too little space, and nil otherwise.
@@ -44,8 +44,8 @@ func (d *DiskGuard) Err() error {
 	return nil
 }
 
-// Room returns the free space at the last check.
-func (d *DiskGuard) Room() uint64 { return d.room.Load() }
+// LastFree returns the free space at the last check.
+func (d *DiskGuard) LastFree() uint64 { return d.lastFree.Load() }
 
 // Run checks the disk until ctx ends. If the data directory disappears from its path, Run stops the
 // node.
@@ -81,7 +81,7 @@ func (d *DiskGuard) Check(ctx context.Context) {
 		d.Logger.Warn("can't find out how much free space the disk has", "error", err)
 		return
 	}
-	d.room.Store(free)
+	d.lastFree.Store(free)
 	switch low := d.low.Load(); {
 	case !low && free < d.Reserve:
 		d.low.Store(true)

@@ -105,8 +105,8 @@ func leftForHeap(limit, resident, heap int64) int64 {
 	return max(left>>20, 1) << 20
 }
 
-// HasRoom reports whether the live heap can grow by some bytes. It collects the garbage before it returns false.
-func (c *Container) HasRoom(bytes int) bool {
+// CanGrow reports whether the live heap can grow by some bytes. It collects the garbage before it returns false.
+func (c *Container) CanGrow(bytes int) bool {
 	most := c.heapBytes.Load()
 	if most == 0 || readHeap().used+int64(bytes) <= most {
 		return true

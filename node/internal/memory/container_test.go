@@ -25,12 +25,12 @@ func TestTheHeapGetsWhatTheCachesLeave(t *testing.T) {
 // The test measures the heap, so it can't run in parallel.
 func TestOnlyLiveMemoryTakesRoom(t *testing.T) {
 	var c Container
-	require.True(t, c.HasRoom(1<<30))
+	require.True(t, c.CanGrow(1<<30))
 	c.heapBytes.Store(readHeap().used + 96<<20)
 	live := make([]byte, 64<<20)
-	require.False(t, c.HasRoom(64<<20))
+	require.False(t, c.CanGrow(64<<20))
 	runtime.KeepAlive(live)
-	require.True(t, c.HasRoom(64<<20))
+	require.True(t, c.CanGrow(64<<20))
 }
 
 func TestTheProgramKeepsItsOwnLimit(t *testing.T) {
@@ -78,20 +78,20 @@ func watching(t *testing.T, machine fstest.MapFS, check func(c *Container, setLi
 func TestALimitCanComeAndGo(t *testing.T) {
 	chosen := debug.SetMemoryLimit(-1)
 	watching(t, machineWith("max"), func(c *Container, setLimit func(uint64)) {
-		require.True(t, c.HasRoom(500<<20))
+		require.True(t, c.CanGrow(500<<20))
 		setLimit(400 << 20)
-		require.False(t, c.HasRoom(500<<20))
+		require.False(t, c.CanGrow(500<<20))
 		require.Less(t, debug.SetMemoryLimit(-1), chosen)
 		setLimit(0)
-		require.True(t, c.HasRoom(500<<20))
+		require.True(t, c.CanGrow(500<<20))
 		require.Equal(t, chosen, debug.SetMemoryLimit(-1))
 	})
 }
 
 func TestMemoryHighIsALimit(t *testing.T) {
 	watching(t, machineWith(fmt.Sprint(400<<20)), func(c *Container, _ func(uint64)) {
-		require.True(t, c.HasRoom(100<<20))
-		require.False(t, c.HasRoom(500<<20))
+		require.True(t, c.CanGrow(100<<20))
+		require.False(t, c.CanGrow(500<<20))
 	})
 }
 
@@ -101,8 +101,8 @@ func TestUntouchedMemoryTakesNoRoom(t *testing.T) {
 	runtime.GC()
 	watching(t, machineWith("max"), func(c *Container, setLimit func(uint64)) {
 		setLimit(400 << 20)
-		require.True(t, c.HasRoom(300<<20))
-		require.False(t, c.HasRoom(600<<20))
+		require.True(t, c.CanGrow(300<<20))
+		require.False(t, c.CanGrow(600<<20))
 		require.Greater(t, debug.SetMemoryLimit(-1), int64(1<<30+300<<20), "the room for garbage")
 	})
 	runtime.KeepAlive(reserved)

@@ -58,8 +58,8 @@ func newLagging(t *testing.T) *lagging {
 func (*lagging) QuorumTime(context.Context) (time.Time, error)       { return time.Now(), nil }
 func (*lagging) TimeCheckpoints() ([]raftfsm.TimeCheckpoint, uint64) { return nil, 0 }
 
-func (n *lagging) MayBackfill() bool   { return n.mayBackfill }
-func (*lagging) LeaderLacksRoom() bool { return false }
+func (n *lagging) MayBackfill() bool    { return n.mayBackfill }
+func (*lagging) LeaderLacksSpace() bool { return false }
 
 func (n *lagging) AppliedIndex() uint64        { return n.Store.Applied().Index }
 func (n *lagging) LastChangeForChecks() uint64 { return n.lastChange.Load() }

@@ -32,7 +32,7 @@ func (s *Service) diskWarning(m *meter.State) string {
 	case m.Retention.IsActive():
 		work = "remove its expired rows"
 	}
-	if work == "" || !s.Node.LeaderLacksRoom() {
+	if work == "" || !s.Node.LeaderLacksSpace() {
 		return ""
 	}
 	return "the meter " + m.Name + " can't " + work + " while the leader's disk is nearly full, because that takes more space; " +

@@ -69,7 +69,7 @@ func (a *arrival) advance(running context.Context, ended <-chan struct{}, c call
 		err := a.receive(c)
 		switch {
 		case errors.Is(err, oncelog.ErrDiskFull):
-			return report{State: stateNoRoom}
+			return report{State: stateNoSpace}
 		case err != nil:
 			return report{State: stateInterrupted, Error: err.Error()}
 		}
@@ -100,7 +100,7 @@ func (a *arrival) receive(c call) error {
 	}
 	arrived := min(uint64(size), c.Size)
 	share := func() float64 { return float64(arrived) / float64(max(c.Size, arrived, 1)) }
-	needed, err := a.store.CheckRoom(c.Size - arrived)
+	needed, err := a.store.CheckSpace(c.Size - arrived)
 	if errors.Is(err, oncelog.ErrDiskFull) {
 		a.progress.enter(oncelog.CopyStatus{Stage: oncelog.CopyNoRoom, Bytes: c.Size, NeededBytes: needed})
 	}

@@ -89,8 +89,8 @@ const (
 	stateSend    state = "send"
 	stateWorking state = "working"
 	// stateReady means that Raft can respond to the snapshot without any more data.
-	stateReady  state = "ready"
-	stateNoRoom state = "no room"
+	stateReady   state = "ready"
+	stateNoSpace state = "no room"
 	// After stateInterrupted, another attempt can continue. After stateRejected, this checkpoint is of no use.
 	stateInterrupted state = "interrupted"
 	stateRejected    state = "rejected"

@@ -23,15 +23,15 @@ const (
 	// The pause between two attempts doubles from minPause to maxPause while the copy doesn't advance.
 	minPause = 100 * time.Millisecond
 	maxPause = 2 * time.Second
-	// roomPatience is how long a leader asks for the same amount of room. The store may have shrunk by then.
-	roomPatience = time.Minute
+	// spacePatience is how long a leader asks for the same amount of room. The store may have shrunk by then.
+	spacePatience = time.Minute
 	// maxRestarts keeps a receiver that crashes during each verification from holding up erasures forever.
 	maxRestarts = 10
 )
 
 var (
-	// ErrNoRoom means that the receiver's disk has no room for the copy.
-	ErrNoRoom = errors.New("the node has no room for a copy of the store")
+	// ErrNoSpace means that the receiver's disk has no room for the copy.
+	ErrNoSpace = errors.New("the node has no room for a copy of the store")
 	// ErrRejected means that the receiver will never accept this checkpoint.
 	ErrRejected = errors.New("the node has rejected the copy")
 	// ErrUnreadable means that the sender can't read its own files.
@@ -90,20 +90,20 @@ func (s *Sender) mayContinue(err error) bool {
 		return false
 	}
 	// The checkpoint keeps tables on this disk that the store has deleted.
-	if _, err := s.Store.CheckRoom(0); errors.Is(err, oncelog.ErrDiskFull) {
+	if _, err := s.Store.CheckSpace(0); errors.Is(err, oncelog.ErrDiskFull) {
 		return false
 	}
 	return !s.moved.IsZero() && time.Since(s.moved) < patience && s.restarts <= maxRestarts
 }
 
-// AwaitRoom waits, for a limited time, while the receiver has no room for what Send has offered. It doesn't need
+// AwaitSpace waits, for a limited time, while the receiver has no room for what Send has offered. It doesn't need
 // the checkpoint.
-func (s *Sender) AwaitRoom(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, roomPatience)
+func (s *Sender) AwaitSpace(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, spacePatience)
 	defer cancel()
 	s.offer.OnlyAsks = true
 	for sleep.For(ctx, maxPause) {
-		if err := s.attempt(ctx); !errors.Is(err, ErrNoRoom) {
+		if err := s.attempt(ctx); !errors.Is(err, ErrNoSpace) {
 			return
 		}
 	}
@@ -179,8 +179,8 @@ func (r report) outcome() error {
 	switch r.State {
 	case stateReady:
 		return nil
-	case stateNoRoom:
-		return ErrNoRoom
+	case stateNoSpace:
+		return ErrNoSpace
 	case stateRejected:
 		return fmt.Errorf("%w: %s", ErrRejected, r.Error)
 	default:

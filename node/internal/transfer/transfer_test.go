@@ -164,15 +164,15 @@ func TestOnlyQuestionsAreSentWithoutRoom(t *testing.T) {
 	t.Parallel()
 	withPair(t, func(t *testing.T, p *pair) {
 		p.free.Store(100)
-		require.ErrorIs(t, p.sender.Send(t.Context()), ErrNoRoom)
-		p.sender.AwaitRoom(t.Context())
+		require.ErrorIs(t, p.sender.Send(t.Context()), ErrNoSpace)
+		p.sender.AwaitSpace(t.Context())
 		require.Less(t, p.sent.Load(), int64(5000), "in a minute")
 		size := uint64(p.sender.Checkpoint.Size())
 		require.Equal(t, &oncelog.CopyStatus{Stage: oncelog.CopyNoRoom, Bytes: size, NeededBytes: size}, p.receiver.Status())
 
 		p.free.Store(size)
 		began := time.Now()
-		p.sender.AwaitRoom(t.Context())
+		p.sender.AwaitSpace(t.Context())
 		require.Equal(t, maxPause, time.Since(began))
 		require.NoError(t, p.sender.Send(t.Context()))
 	})

@@ -130,8 +130,8 @@ func takeStock[T, E any](p *Plan, kind string, limit int, wanted []listed[T], ex
 		}
 	}
 	added := slices.DeleteFunc(slices.Clone(wanted), func(l listed[T]) bool { return slices.Contains(names, l.name) })
-	if room := max(0, limit-len(names)); len(added) > room {
-		p.refuse(added[room].table, "", "a cluster can have %d, and this one would have %d; remove some first",
+	if fitting := max(0, limit-len(names)); len(added) > fitting {
+		p.refuse(added[fitting].table, "", "a cluster can have %d, and this one would have %d; remove some first",
 			limit, len(names)+len(added))
 	}
 }

@@ -83,8 +83,8 @@ func (r *reports) reportErrors(f outbox.Finished) {
 	if time.Since(r.errorsSince) >= repeatAfter {
 		r.errors, r.errorsSince = 0, time.Now()
 	}
-	room := max(shown-r.errors, 0)
-	for _, row := range f.FirstErrors[:min(len(f.FirstErrors), room)] {
+	most := max(shown-r.errors, 0)
+	for _, row := range f.FirstErrors[:min(len(f.FirstErrors), most)] {
 		r.say("row %d is set aside: %s", row.ID, row.Error)
 	}
 	if r.errors <= shown && r.errors+f.Errors > shown {

@@ -112,7 +112,7 @@ func (f *Finder) refresh(source Source) (err error) {
 	if err != nil {
 		return err
 	}
-	if f.young.room <= 0 {
+	if f.young.keysLeft <= 0 {
 		if err := f.young.restart(levels, &f.recent, f.config.Sizes); err != nil {
 			return err
 		}

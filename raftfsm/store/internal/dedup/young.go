@@ -15,13 +15,13 @@ import (
 type youngKeys struct {
 	filter offheap.Filter
 	from   pebble.SeqNum
-	// room is how many more keys the filter can take. It's 0 before the first restart.
-	room int64
+	// keysLeft is how many more keys the filter can take. It's 0 before the first restart.
+	keysLeft int64
 }
 
 func (y *youngKeys) add(k Key) {
 	y.filter.Add(k.Hash())
-	y.room--
+	y.keysLeft--
 }
 
 // covers reports whether the filter has all keys of a table.
@@ -35,7 +35,7 @@ func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, s
 	}
 	y.filter.Free()
 	// In a new store, from stays 0, and so even covers the last level, where Pebble sets all numbers to 0.
-	*y = youngKeys{filter: filter, room: sizes.YoungKeys}
+	*y = youngKeys{filter: filter, keysLeft: sizes.YoungKeys}
 	for _, level := range levels {
 		for i := range level {
 			y.from = max(y.from, level[i].LargestSeqNum+1)

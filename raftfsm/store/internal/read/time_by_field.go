@@ -177,7 +177,7 @@ func (sc *fieldScan) nextByTime(r *view.Reader) (b layout.Block, err error) {
 		return b, nil
 	}
 	p := sc.parts.at(first)
-	if p.state == unknown && p.scanned >= trialEffort && sc.parts.hasRoom() {
+	if p.state == unknown && p.scanned >= trialEffort && sc.parts.canKeepMore() {
 		sc.parts.lookUp(p)
 	}
 	if isNeeded, err := sc.parts.needsBlock(r, p, first); err != nil || !isNeeded {

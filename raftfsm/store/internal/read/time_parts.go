@@ -130,7 +130,7 @@ func (l *partList) lookUp(p *part) {
 	}
 }
 
-func (l *partList) hasRoom() bool { return l.candidates < keptCandidates }
+func (l *partList) canKeepMore() bool { return l.candidates < keptCandidates }
 
 // finish notes that a part has no more wanted events, so the time index can skip all of its blocks.
 func (l *partList) finish(p *part) {

@@ -98,7 +98,7 @@ func (n *nightlyOptions) save(ctx context.Context, c *console.Console, log *clie
 		return backup.Rotated{}, err
 	}
 	defer func() { _ = content.Close() }()
-	if err := checkRoomForBackup(n.dir, size); err != nil {
+	if err := checkSpaceForBackup(n.dir, size); err != nil {
 		return backup.Rotated{}, err
 	}
 	rotated, err := rotation.Add(showVerifying(ctx, c), withProgress(c, content, size), time.Now())
@@ -124,10 +124,10 @@ func (n *nightlyOptions) copy(ctx context.Context, c *console.Console, saved str
 	return nil
 }
 
-// checkRoomForBackup returns an error if a backup would nearly fill the disk. A node often shares
+// checkSpaceForBackup returns an error if a backup would nearly fill the disk. A node often shares
 // that disk, and stops accepting events when only its reserve is left.
-func checkRoomForBackup(dir string, size int64) error {
-	free, reserve, err := datadir.DiskRoom(dir)
+func checkSpaceForBackup(dir string, size int64) error {
+	free, reserve, err := datadir.DiskSpace(dir)
 	if err != nil {
 		return err
 	}

@@ -40,11 +40,11 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 	if err != nil && !running {
 		return found(FindingFailure, check, "%v", err), false
 	}
-	room, reserve, err := datadir.DiskRoom(existing(dir))
+	space, reserve, err := datadir.DiskSpace(existing(dir))
 	if err != nil {
 		return found(FindingFailure, check, "%v", err), running
 	}
-	result, free := checkRoom(room, reserve)
+	result, free := checkSpace(space, reserve)
 	if running {
 		return found(result, check, "%s, its node is running, %s", dir, free), true
 	}
@@ -58,9 +58,9 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 	return found(result, check, "%s, data of %s, %s", dir, d.node.Name, free), false
 }
 
-// checkRoom checks the free space on a disk. It warns long before the reserve is reached, at the
+// checkSpace checks the free space on a disk. It warns long before the reserve is reached, at the
 // same size as the alert OncelogDiskFilling.
-func checkRoom(free, reserve uint64) (result, text string) {
+func checkSpace(free, reserve uint64) (result, text string) {
 	text = english.Size(free) + " free"
 	soon := 8 * reserve
 	if reserve < 256<<20 { // a quarter of a small disk

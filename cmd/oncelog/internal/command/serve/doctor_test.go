@@ -78,7 +78,7 @@ func TestDoctorJudgesTheFreeSpace(t *testing.T) {
 		2<<30 - 1:   {FindingWarning, "2.0 GiB free: running low; a node accepts no events below 256 MiB"},
 		2 << 30:     {FindingOK, "2.0 GiB free"},
 	} {
-		result, text := checkRoom(free, reserve)
+		result, text := checkSpace(free, reserve)
 		require.Equal(t, want.result, result, free)
 		require.Equal(t, want.text, text)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/oncelog/oncelog/node/place"
 )
 
-// keepRoom keeps a full backup from filling the disk of the node's data, which would make the node reject events
+// keepReserve keeps a full backup from filling the disk of the node's data, which would make the node reject events
 // below its reserve. It fails if the backup doesn't fit. Otherwise, reading the backup fails as soon as the rest
 // no longer fits.
-func (w *watched) keepRoom(ctx context.Context, full *Full, dataDir string, reserve int64) error {
+func (w *watched) keepReserve(ctx context.Context, full *Full, dataDir string, reserve int64) error {
 	dir, isDirectory := w.Place.(place.Directory)
 	if !isDirectory {
 		return nil
@@ -25,7 +25,7 @@ func (w *watched) keepRoom(ctx context.Context, full *Full, dataDir string, rese
 	if err != nil || !isShared {
 		return err
 	}
-	guard := &roomGuard{
+	guard := &spaceGuard{
 		ReadCloser: full.ReadCloser,
 		needed:     full.Size + reserve + reserve/4, // the backup must give up before the node does
 		free:       func() (int64, error) { return freeBytes(dataDir) },
@@ -34,15 +34,15 @@ func (w *watched) keepRoom(ctx context.Context, full *Full, dataDir string, rese
 	return guard.check()
 }
 
-// roomGuard is a backup that is being written to the data's disk.
-type roomGuard struct {
+// spaceGuard is a backup that is being written to the data's disk.
+type spaceGuard struct {
 	io.ReadCloser
 	// needed is the size of the unread part, plus what must stay free.
 	needed int64
 	free   func() (int64, error)
 }
 
-func (g *roomGuard) Read(p []byte) (int, error) {
+func (g *spaceGuard) Read(p []byte) (int, error) {
 	if err := g.check(); err != nil {
 		return 0, err
 	}
@@ -51,7 +51,7 @@ func (g *roomGuard) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (g *roomGuard) check() error {
+func (g *spaceGuard) check() error {
 	free, err := g.free()
 	if err != nil || free >= g.needed {
 		return err

@@ -16,7 +16,7 @@ func TestAFullBackupLeavesTheDiskToPublishers(t *testing.T) {
 	t.Parallel()
 	to := t.TempDir()
 	c := aloneWith(t, place.Directory(to))
-	free, _, err := datadir.DiskRoom(to)
+	free, _, err := datadir.DiskSpace(to)
 	require.NoError(t, err)
 	c.DiskReserve = int64(free) * 2 // far from the limit, because other tests use this disk too
 	n, err := New(c)

@@ -32,8 +32,8 @@ func (n *Node) indexBytes() uint64 {
 	return 0
 }
 
-// addRoom adds the store's size to a status, what waits for disk space, and how the node stands with a full copy.
-func (n *Node) addRoom(s *membership.Status) {
+// addSpace adds the store's size to a status, what waits for disk space, and how the node stands with a full copy.
+func (n *Node) addSpace(s *membership.Status) {
 	copied := n.storeBytes.Load() // A copy has neither the index nor the columns.
 	s.StoreBytes = copied + n.indexBytes()
 	s.RewriteLacksBytes = n.group.Store.RewriteLacks()

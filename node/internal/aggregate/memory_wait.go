@@ -14,8 +14,8 @@ const (
 	keptForOthers = 8 << 20
 	// buildingBytes is about the most that one step of the index's builder allocates.
 	buildingBytes = 40 << 20
-	// roomInterval is the pause between two looks for room. Each may collect the garbage.
-	roomInterval = 500 * time.Millisecond
+	// memoryInterval is the pause between two looks for room. Each may collect the garbage.
+	memoryInterval = 500 * time.Millisecond
 )
 
 // WatchMemory keeps garbage and aggregations within the memory of the node's container, until ctx ends.
@@ -23,7 +23,7 @@ func (r *Runner) WatchMemory(ctx context.Context) { r.container.Watch(ctx) }
 
 // fits reports whether the container has room for some bytes, next to the promised memory.
 func (m *memory) fits(bytes int) bool {
-	return m.hasRoom(bytes + int(m.promised.Load()) + keptForOthers)
+	return m.canGrow(bytes + int(m.promised.Load()) + keptForOthers)
 }
 
 // promise sets how much of the share will only be allocated later, so that no measurement shows it yet.
@@ -32,8 +32,8 @@ func (s *share) promise(bytes int) {
 	s.promised = bytes
 }
 
-// awaitRoom returns once the container has room for the last bytes that were added to the share.
-func (s *share) awaitRoom(ctx context.Context, added int) error {
+// awaitMemory returns once the container has room for the last bytes that were added to the share.
+func (s *share) awaitMemory(ctx context.Context, added int) error {
 	m := s.memory
 	needed := 2 * added // A hash table that doubles is allocated before the old one is freed.
 	if m.fits(needed) {
@@ -45,7 +45,7 @@ func (s *share) awaitRoom(ctx context.Context, added int) error {
 	defer m.stalled.Unlock()
 	ctx, cancel := context.WithTimeoutCause(ctx, m.patience, errNoMemory)
 	defer cancel()
-	for sleep.For(ctx, roomInterval) {
+	for sleep.For(ctx, memoryInterval) {
 		isAlone := m.held.Load() == int64(s.bytes) // first, because another total may end during the measurement
 		if m.fits(needed) {
 			return nil
@@ -60,7 +60,7 @@ func (s *share) awaitRoom(ctx context.Context, added int) error {
 // buildingPace is the pace of the index's builder. It can always wait, so it leaves a full container to the totals.
 func (r *Runner) buildingPace(ctx context.Context, step func() error) error {
 	for r.memory.held.Load() >= largeBytes && !r.memory.fits(buildingBytes) {
-		if !sleep.For(ctx, roomInterval) {
+		if !sleep.For(ctx, memoryInterval) {
 			return context.Cause(ctx)
 		}
 	}

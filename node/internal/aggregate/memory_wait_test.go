@@ -13,7 +13,7 @@ import (
 // inContainer returns the usual budget in a container that only has room for some MiB of it.
 func inContainer(mebibytes int) *memory {
 	m := newMemory(memoryBytes, memoryPatience)
-	m.hasRoom = func(bytes int) bool { return int(m.held.Load()-m.promised.Load())+bytes <= mebibytes<<20 }
+	m.canGrow = func(bytes int) bool { return int(m.held.Load()-m.promised.Load())+bytes <= mebibytes<<20 }
 	return m
 }
 

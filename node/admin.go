@@ -31,7 +31,7 @@ func (s service) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 // and the skipped usage.
 func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
 	c := n.cluster.View(asked, answers)
-	n.keeper.Describe(&c, answers)
+	n.tracker.Describe(&c, answers)
 	n.pace.Describe(&c)
 	c.Backup = n.backupStatus(&c, answers)
 	c.SkippedUsage = n.skippedUsage()

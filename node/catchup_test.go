@@ -91,7 +91,7 @@ func catchesUp(how oncelog.CatchUp) func(oncelog.Cluster) bool {
 
 func (a *absence) awaitGivenUp() {
 	a.t.Helper()
-	a.await("the entries are dropped", func(n *restartable) bool { return n.keeper.HasGivenUp(a.away.group.Self) })
+	a.await("the entries are dropped", func(n *restartable) bool { return n.tracker.HasGivenUp(a.away.group.Self) })
 	a.awaitStatus(catchesUp(oncelog.FromCopy))
 }
 

@@ -7,13 +7,13 @@ import (
 	"github.com/oncelog/oncelog/node/internal/metrics"
 )
 
-func (n *Node) newReviewer() *conflicts.Reviewer {
+func (n *Node) newRechecker() *conflicts.Rechecker {
 	catchUp := func(ctx context.Context) error {
 		ctx, cancel := n.withTimeout(ctx) // Events that were only queued have no deadline.
 		defer cancel()
 		return n.group.CatchUp(ctx)
 	}
-	return &conflicts.Reviewer{Store: n.group.Store, CatchUp: catchUp, Logger: n.config.Logger}
+	return &conflicts.Rechecker{Store: n.group.Store, CatchUp: catchUp, Logger: n.config.Logger}
 }
 
 // scrapeConflicts reports the topics with recent conflicts to Prometheus.

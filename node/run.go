@@ -45,7 +45,7 @@ const (
 func (n *Node) start() {
 	n.calls = n.newCallServer()
 	n.guard.Decide() // nobody may get a status or a response before the stored fence is in force
-	n.keeper.Start()
+	n.tracker.Start()
 	if clock := n.config.TestClock; clock != nil {
 		clock.add(n)
 	}
@@ -70,7 +70,7 @@ func (n *Node) start() {
 	if !n.config.DisableJournal {
 		n.background.Go(func() { n.runJournal(ctx) })
 	}
-	n.background.Go(func() { n.keeper.Run(ctx) })
+	n.background.Go(func() { n.tracker.Run(ctx) })
 	if n.copier != nil {
 		n.background.Go(func() { n.copier.Run(ctx) })
 	}

@@ -18,7 +18,7 @@ const maxWarnings = 20
 
 // Warnings returns the places where a valid schema probably doesn't check what its author thinks. The Value
 // of a warning is a pointer into the document. The errors of [Vet] aren't among the warnings.
-func Warnings(document []byte) []oncelog.Warning { return review(document).found }
+func Warnings(document []byte) []oncelog.Warning { return lint(document).found }
 
 // Vet returns an [*oncelog.ValidationError] if a new schema is invalid, or if a part of it is surely meant to check
 // something, but doesn't. [Compile] accepts such parts, because stored schemas may have them.
@@ -26,35 +26,35 @@ func Vet(document []byte) error {
 	if _, err := Compile(document); err != nil {
 		return err
 	}
-	if mistakes := review(document).mistakes; len(mistakes) > 0 {
+	if mistakes := lint(document).mistakes; len(mistakes) > 0 {
 		return &oncelog.ValidationError{Fields: mistakes, What: "schema"}
 	}
 	return nil
 }
 
-func review(document []byte) (r reviewer) {
+func lint(document []byte) (l linter) {
 	doc, all, faults := newBareChecker().compile(document)
 	if faults != nil {
-		return r
+		return l
 	}
-	r = reviewer{doc: doc, leadsOn: make(map[string]bool)}
+	l = linter{doc: doc, leadsOn: make(map[string]bool)}
 	for _, s := range all {
-		for path := pathOf(s); len(path) > 0 && !r.leadsOn[pointer(path)]; path = path[:len(path)-1] {
-			r.leadsOn[pointer(path)] = true
+		for path := pathOf(s); len(path) > 0 && !l.leadsOn[pointer(path)]; path = path[:len(path)-1] {
+			l.leadsOn[pointer(path)] = true
 		}
 	}
 	for _, s := range all {
-		r.review(s)
+		l.lint(s)
 	}
-	slices.SortStableFunc(r.found, func(a, b oncelog.Warning) int { return cmp.Compare(a.Value, b.Value) })
-	slices.SortStableFunc(r.mistakes, func(a, b oncelog.FieldError) int { return cmp.Compare(a.Pointer, b.Pointer) })
-	r.found = r.found[:min(len(r.found), maxWarnings)]
-	r.mistakes = r.mistakes[:min(len(r.mistakes), maxWarnings)]
-	return r
+	slices.SortStableFunc(l.found, func(a, b oncelog.Warning) int { return cmp.Compare(a.Value, b.Value) })
+	slices.SortStableFunc(l.mistakes, func(a, b oncelog.FieldError) int { return cmp.Compare(a.Pointer, b.Pointer) })
+	l.found = l.found[:min(len(l.found), maxWarnings)]
+	l.mistakes = l.mistakes[:min(len(l.mistakes), maxWarnings)]
+	return l
 }
 
-// reviewer collects the warnings about a document, and its mistakes.
-type reviewer struct {
+// linter collects the warnings about a document, and its mistakes.
+type linter struct {
 	doc any
 	// leadsOn has the pointers that lead to a subschema. A $ref can lead into a member with any name.
 	leadsOn  map[string]bool
@@ -62,18 +62,18 @@ type reviewer struct {
 	mistakes []oncelog.FieldError
 }
 
-func (r *reviewer) warn(path []string, detail string) {
-	r.found = append(r.found, oncelog.Warning{Code: oncelog.WarnDoubtful, Parameter: "schema", Value: pointer(path), Detail: detail})
+func (l *linter) warn(path []string, detail string) {
+	l.found = append(l.found, oncelog.Warning{Code: oncelog.WarnDoubtful, Parameter: "schema", Value: pointer(path), Detail: detail})
 }
 
-func (r *reviewer) reject(path []string, detail string) {
-	r.mistakes = append(r.mistakes, oncelog.FieldError{Pointer: pointer(path), Detail: detail})
+func (l *linter) reject(path []string, detail string) {
+	l.mistakes = append(l.mistakes, oncelog.FieldError{Pointer: pointer(path), Detail: detail})
 }
 
-func (r *reviewer) review(s *jsonschema.Schema) {
-	path, written := slices.Clip(pathOf(s)), keywordsOf(s, r.doc)
+func (l *linter) lint(s *jsonschema.Schema) {
+	path, written := slices.Clip(pathOf(s)), keywordsOf(s, l.doc)
 	if len(path) == 0 {
-		isSchema := r.reviewRoot(s, written)
+		isSchema := l.lintRoot(s, written)
 		if !isSchema {
 			return // Warnings about its single keywords would only distract.
 		}
@@ -83,31 +83,31 @@ func (r *reviewer) review(s *jsonschema.Schema) {
 		switch at := append(path, name); {
 		case known && !k.note:
 			if reason := whyIgnored(s, written, name); reason != "" {
-				r.warn(at, "checks nothing"+reason)
+				l.warn(at, "checks nothing"+reason)
 			}
-		case !known && !strings.HasPrefix(name, "x-") && !r.leadsOn[pointer(at)]:
-			r.reviewUnknown(s, written, at)
+		case !known && !strings.HasPrefix(name, "x-") && !l.leadsOn[pointer(at)]:
+			l.lintUnknown(s, written, at)
 		}
 	}
-	if hasEmptyEnum(s, r.doc) {
-		r.warn(append(path, "enum"), "is empty, so it rejects every value")
+	if hasEmptyEnum(s, l.doc) {
+		l.warn(append(path, "enum"), "is empty, so it rejects every value")
 	}
 	// Most keywords in this place make the schema invalid, but these can be false, which is a subschema.
 	for _, name := range []string{"additionalProperties", "unevaluatedProperties"} {
 		if member := s.Properties[name]; member != nil && member.Bool != nil {
-			r.warn(append(path, "properties", name), `is the name of a field here; move it out of "properties"`)
+			l.warn(append(path, "properties", name), `is the name of a field here; move it out of "properties"`)
 		}
 	}
 }
 
-// reviewRoot notes if the document as a whole isn't a schema for payloads. It reports whether the
+// lintRoot notes if the document as a whole isn't a schema for payloads. It reports whether the
 // document is a schema at all.
-func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool {
+func (l *linter) lintRoot(s *jsonschema.Schema, written map[string]any) bool {
 	if s.Types != nil && !slices.Contains(s.Types.ToStrings(), "object") {
-		r.warn([]string{"type"}, "rejects every event, because a payload is always an object")
+		l.warn([]string{"type"}, "rejects every event, because a payload is always an object")
 	}
 	if s.Properties["payload"] != nil && (s.Properties["event_id"] != nil || s.Properties["topic"] != nil) {
-		r.warn([]string{"properties", "payload"}, "suggests a schema for whole events, but it only applies to payloads")
+		l.warn([]string{"properties", "payload"}, "suggests a schema for whole events, but it only applies to payloads")
 	}
 	for name := range written {
 		// A file from a registry of schemas has a "type" or a "format" of its own, but these alone check no field.
@@ -132,7 +132,7 @@ func (r *reviewer) reviewRoot(s *jsonschema.Schema, written map[string]any) bool
 	if len(inner) > 1 { // It's one of several definitions, and may need the others.
 		detail += fmt.Sprintf(`, or add "$ref": "#%s"`, pointer(inner))
 	}
-	r.reject(nil, detail)
+	l.reject(nil, detail)
 	return false
 }
 
@@ -174,9 +174,9 @@ func allows(s *jsonschema.Schema, name string) bool {
 	return slices.Contains(types, name) || name == "number" && slices.Contains(types, "integer")
 }
 
-// reviewUnknown guesses what an unknown keyword was meant to be. Generators and people add notes under all kinds of
+// lintUnknown guesses what an unknown keyword was meant to be. Generators and people add notes under all kinds of
 // names, so it only rejects a field or a misspelled check.
-func (r *reviewer) reviewUnknown(s *jsonschema.Schema, written map[string]any, at []string) {
+func (l *linter) lintUnknown(s *jsonschema.Schema, written map[string]any, at []string) {
 	const (
 		ignored = "isn't a keyword, so it checks nothing; "
 		move    = `describe a field within "properties", and begin the name of a note with "x-"`
@@ -185,17 +185,17 @@ func (r *reviewer) reviewUnknown(s *jsonschema.Schema, written map[string]any, a
 	meant := query.Closest(name, keywordNames)
 	switch {
 	case hints[name] != "":
-		r.warn(at, ignored+hints[name])
+		l.warn(at, ignored+hints[name])
 	case habits[name] != "":
-		r.reject(at, ignored+habits[name])
+		l.reject(at, ignored+habits[name])
 	case describesField(written[name]):
-		r.reject(at, ignored+move)
+		l.reject(at, ignored+move)
 	case meant == "":
-		r.warn(at, ignored+move)
+		l.warn(at, ignored+move)
 	case isMisspelled(s, written, name, meant):
-		r.reject(at, ignored+fmt.Sprintf("did you mean %q?", meant))
+		l.reject(at, ignored+fmt.Sprintf("did you mean %q?", meant))
 	default:
-		r.warn(at, ignored+fmt.Sprintf("did you mean %q?", meant))
+		l.warn(at, ignored+fmt.Sprintf("did you mean %q?", meant))
 	}
 }
 

@@ -25,19 +25,19 @@ func loadAbsent(dir string) (absent map[uuid.UUID]progress) {
 }
 
 // saveAbsent updates the file if a member has left or returned. Only Run's goroutine may call it.
-func (k *Keeper) saveAbsent() {
+func (t *Tracker) saveAbsent() {
 	absent := make(map[uuid.UUID]progress)
-	for id, m := range k.members {
+	for id, m := range t.members {
 		if m.isAbsent && !m.isGuess {
 			absent[id] = m.progress
 		}
 	}
-	if maps.Equal(absent, k.saved) {
+	if maps.Equal(absent, t.saved) {
 		return
 	}
-	k.saved = absent
-	if err := writeAbsent(filepath.Join(k.Dir, absentFile), absent); err != nil {
-		k.Logger.Warn("the progress of absent members couldn't be saved", "error", err)
+	t.saved = absent
+	if err := writeAbsent(filepath.Join(t.Dir, absentFile), absent); err != nil {
+		t.Logger.Warn("the progress of absent members couldn't be saved", "error", err)
 	}
 }
 

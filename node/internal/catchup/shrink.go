@@ -17,22 +17,22 @@ const (
 )
 
 // shrink rewrites the log's file whenever most of it is unused, until ctx ends.
-func (k *Keeper) shrink(ctx context.Context) {
-	log := k.Group.Log
-	for k.awaitWaste(ctx) {
-		before := k.sizes()
+func (t *Tracker) shrink(ctx context.Context) {
+	log := t.Group.Log
+	for t.awaitWaste(ctx) {
+		before := t.sizes()
 		err := log.Shrink(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			k.Logger.Warn("the Raft log's file couldn't be shrunk; retrying", "error", err)
+			t.Logger.Warn("the Raft log's file couldn't be shrunk; retrying", "error", err)
 			sleep.For(ctx, shrinkRetry)
 			continue
 		}
 		after := sizes{file: log.FileSize(), entries: before.entries}
-		k.Logger.Info("shrank the Raft log's file", "from", before.file, "to", after.file)
-		for !k.sizes().haveChangedSince(after) && k.Group.Truncation.IsWasteful(after.file) && ctx.Err() == nil {
+		t.Logger.Info("shrank the Raft log's file", "from", before.file, "to", after.file)
+		for !t.sizes().haveChangedSince(after) && t.Group.Truncation.IsWasteful(after.file) && ctx.Err() == nil {
 			sleep.For(ctx, interval)
 		}
 	}
@@ -41,8 +41,8 @@ func (k *Keeper) shrink(ctx context.Context) {
 // sizes has the size of the log's file, and the estimate for its entries, in bytes.
 type sizes struct{ file, entries int64 }
 
-func (k *Keeper) sizes() sizes {
-	return sizes{file: k.Group.Log.FileSize(), entries: k.Group.Truncation.SizeFrom(0).Disk}
+func (t *Tracker) sizes() sizes {
+	return sizes{file: t.Group.Log.FileSize(), entries: t.Group.Truncation.SizeFrom(0).Disk}
 }
 
 // haveChangedSince reports whether another attempt could help. It doesn't if the entries are simply larger than
@@ -53,24 +53,24 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 
 // CanSpareCopy reports whether the log's entries from an index onward can be copied to a new file, and still be kept
 // for the members and backups that need them.
-func (k *Keeper) CanSpareCopy(from uint64) bool {
-	return k.hasSpaceToCopy(from) && !k.currentLimits().isExceededByCopy(k.Group.Truncation.SizeFrom(from))
+func (t *Tracker) CanSpareCopy(from uint64) bool {
+	return t.hasSpaceToCopy(from) && !t.currentLimits().isExceededByCopy(t.Group.Truncation.SizeFrom(from))
 }
 
 // hasSpaceToCopy reports whether the log's entries from an index onward fit into a new file. A copy that fills
 // the disk would stop the node.
-func (k *Keeper) hasSpaceToCopy(from uint64) bool {
-	return k.Disk.LastFree() > 2*uint64(k.Group.Truncation.SizeFrom(from).Disk)
+func (t *Tracker) hasSpaceToCopy(from uint64) bool {
+	return t.Disk.LastFree() > 2*uint64(t.Group.Truncation.SizeFrom(from).Disk)
 }
 
 // awaitWaste waits until the file is worth rewriting. It returns false if ctx ends first.
-func (k *Keeper) awaitWaste(ctx context.Context) bool {
-	truncation := k.Group.Truncation
+func (t *Tracker) awaitWaste(ctx context.Context) bool {
+	truncation := t.Group.Truncation
 	for checks := 0; checks < wastefulChecks; {
 		if !sleep.For(ctx, membership.UntilNext(interval)) {
 			return false
 		}
-		if k.hasSpaceToCopy(0) && truncation.IsWasteful(k.Group.Log.FileSize()) {
+		if t.hasSpaceToCopy(0) && truncation.IsWasteful(t.Group.Log.FileSize()) {
 			checks++
 		} else {
 			checks = 0

@@ -42,7 +42,7 @@ type Eraser struct {
 	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry. A daily round
 	// waits as long for such a member, but then keeps the entry.
 	Patience time.Duration
-	Keeper   *catchup.Keeper
+	Tracker  *catchup.Tracker
 	Logger   *slog.Logger
 
 	// interrupted contains the events that the last call of lookUp has found, if it was interrupted.

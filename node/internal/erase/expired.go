@@ -91,7 +91,7 @@ func (e *Eraser) cutLog(ctx context.Context, next time.Duration) (isComplete boo
 		return false, nil
 	}
 	cut := min(index, needed-1)
-	if !e.Keeper.CanSpareCopy(cut) {
+	if !e.Tracker.CanSpareCopy(cut) {
 		return false, errNoSpace
 	}
 	return cut == index, g.CutLog(ctx, cut)

@@ -142,10 +142,10 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 // don't count. It's 0 if a member's progress is unknown.
 func (e *Eraser) slowest() uint64 {
 	answers := e.Cluster.Answers()
-	applied := e.Keeper.NeededForBackup()
+	applied := e.Tracker.NeededForBackup()
 	for id := range e.Cluster.Members() {
-		if id != e.Group.Self && !e.Keeper.HasGivenUp(id) {
-			applied = min(applied, max(answers[id].Applied, e.Keeper.Applied(id)))
+		if id != e.Group.Self && !e.Tracker.HasGivenUp(id) {
+			applied = min(applied, max(answers[id].Applied, e.Tracker.Applied(id)))
 		}
 	}
 	return applied

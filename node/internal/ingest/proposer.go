@@ -48,8 +48,8 @@ type Proposer struct {
 	// OnAnswer, if set before Run, is called with the outcome of each piece of events. It must not
 	// block.
 	OnAnswer func(events int, a raftfsm.BatchResult)
-	// Reviewer, if set before Run, gets each piece with a conflict before OnAnswer does.
-	Reviewer Reviewer
+	// Rechecker, if set before Run, gets each piece with a conflict before OnAnswer does.
+	Rechecker Rechecker
 	// Renew must be set before Run. It returns a new session after the state machine has rejected
 	// the current one.
 	Renew func() raftfsm.SessionID

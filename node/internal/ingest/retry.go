@@ -41,11 +41,11 @@ func (p *Proposer) send(b *batch) {
 
 // finish hands out the result of each piece of a batch.
 func (p *Proposer) finish(ctx context.Context, b *batch, answers []raftfsm.BatchResult) {
-	// A piece keeps its space during a review, which bounds the memory if reviews are slow.
+	// A piece keeps its space during a recheck, which bounds the memory if rechecks are slow.
 	var doubtful []int
 	var kept int64
 	for i, piece := range b.pieces {
-		if p.needsReview(piece, answers[i]) {
+		if p.needsRecheck(piece, answers[i]) {
 			doubtful = append(doubtful, i)
 			kept += sizeOf(b.pieces[i : i+1])
 		}
@@ -57,9 +57,9 @@ func (p *Proposer) finish(ctx context.Context, b *batch, answers []raftfsm.Batch
 			p.deliver(piece, answers[i])
 		}
 	}
-	// Reviews come last, because they may have to wait.
+	// Rechecks come last, because they may have to wait.
 	for _, i := range doubtful {
-		p.deliver(b.pieces[i], p.review(ctx, b.pieces[i], answers[i]))
+		p.deliver(b.pieces[i], p.recheck(ctx, b.pieces[i], answers[i]))
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// reviewInterval is how often a receiver with a copy checks whether that can still help.
-const reviewInterval = 100 * time.Millisecond
+// checkInterval is how often a receiver with a copy checks whether that can still help.
+const checkInterval = 100 * time.Millisecond
 
 // Receiver accepts copies from the leader. It keeps at most one.
 type Receiver struct {
@@ -46,14 +46,14 @@ func (r *Receiver) Run(ctx context.Context, l net.Listener) {
 	var accepting sync.WaitGroup
 	accepting.Go(func() { r.accept(ctx, l, calls) })
 	for ctx.Err() == nil {
-		var review <-chan time.Time
+		var check <-chan time.Time
 		if r.current.Load() != nil {
-			review = time.After(reviewInterval)
+			check = time.After(checkInterval)
 		}
 		select {
 		case c := <-calls:
 			r.answer(ctx, c)
-		case <-review:
+		case <-check:
 			if reason := r.objection(r.current.Load()); reason != "" {
 				r.drop(ctx, reason)
 			}
@@ -150,7 +150,7 @@ func (r *Receiver) objection(a *arrival) string {
 	return ""
 }
 
-// drop ends the current copy. If its files can't be removed, it stays current, and the next review tries again.
+// drop ends the current copy. If its files can't be removed, it stays current, and the next check tries again.
 func (r *Receiver) drop(ctx context.Context, reason string) {
 	a := r.current.Load()
 	a.isDropped = true

@@ -26,8 +26,8 @@ func (w *worker) keepCheckpoints(ctx context.Context, log *client.Client, consum
 	w.database.sink.Follow(followedConsumer{log, consumer})
 	w.checkpoint(ctx)
 	ctx, cancel := context.WithCancel(ctx)
-	var keeper sync.WaitGroup
-	keeper.Go(func() {
+	var background sync.WaitGroup
+	background.Go(func() {
 		for pause := leastCheckpointPause; ; {
 			select {
 			case <-ctx.Done():
@@ -39,7 +39,7 @@ func (w *worker) keepCheckpoints(ctx context.Context, log *client.Client, consum
 	})
 	return func() {
 		cancel()
-		keeper.Wait()
+		background.Wait()
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 		defer cancel()
 		_ = w.database.sink.Checkpoint(last) // The checkpoint before it still holds.

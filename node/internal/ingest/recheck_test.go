@@ -30,10 +30,10 @@ func (conflictingLeader) Submit(_ context.Context, command []byte) (outcomes []s
 	return outcomes, nil
 }
 
-// laggingReviewer is that of a node that can't catch up.
-type laggingReviewer struct{ reports atomic.Int64 }
+// laggingRechecker is that of a node that can't catch up.
+type laggingRechecker struct{ reports atomic.Int64 }
 
-func (*laggingReviewer) Review(ctx context.Context, _ []byte, _ []store.Outcome) error {
+func (*laggingRechecker) Recheck(ctx context.Context, _ []byte, _ []store.Outcome) error {
 	select {
 	case <-ctx.Done():
 	case <-time.After(10 * time.Second):
@@ -41,13 +41,13 @@ func (*laggingReviewer) Review(ctx context.Context, _ []byte, _ []store.Outcome)
 	return oncelog.ErrUnavailable
 }
 
-func (r *laggingReviewer) Report([]byte, []store.Outcome) { r.reports.Add(1) }
+func (r *laggingRechecker) Report([]byte, []store.Outcome) { r.reports.Add(1) }
 
-func TestAReviewThatWaitsOnlyDelaysItsOwnRequest(t *testing.T) {
+func TestARecheckThatWaitsOnlyDelaysItsOwnRequest(t *testing.T) {
 	t.Parallel()
 	proposing(t, conflictingLeader{}, 1<<20, func(t *testing.T, p *Proposer) {
-		reviewer := new(laggingReviewer)
-		p.Reviewer = reviewer
+		rechecker := new(laggingRechecker)
+		p.Rechecker = rechecker
 		begun := time.Now()
 		failures := make(chan error)
 		for range 2 * maxBatches {
@@ -59,14 +59,14 @@ func TestAReviewThatWaitsOnlyDelaysItsOwnRequest(t *testing.T) {
 		for range 2 * maxBatches {
 			require.ErrorIs(t, <-failures, oncelog.ErrOutcomeUnknown, "the payloads may be the same")
 		}
-		require.Zero(t, reviewer.reports.Load())
+		require.Zero(t, rechecker.reports.Load())
 	})
 }
 
-func TestPromisedEventsKeepTheirSpaceDuringAReview(t *testing.T) {
+func TestPromisedEventsKeepTheirSpaceDuringARecheck(t *testing.T) {
 	t.Parallel()
 	proposing(t, conflictingLeader{}, 64<<10, func(t *testing.T, p *Proposer) {
-		p.Reviewer = new(laggingReviewer)
+		p.Rechecker = new(laggingRechecker)
 		var err error
 		for i := 0; i < 1000 && err == nil; i++ {
 			err = p.Promise(Split(events(1, `{"conflict":true}`), time.Now().Add(time.Minute)))
@@ -77,10 +77,10 @@ func TestPromisedEventsKeepTheirSpaceDuringAReview(t *testing.T) {
 	})
 }
 
-func TestAnExpectedConflictOutlivesAFailedReview(t *testing.T) {
+func TestAnExpectedConflictOutlivesAFailedRecheck(t *testing.T) {
 	t.Parallel()
 	proposing(t, conflictingLeader{}, 1<<20, func(t *testing.T, p *Proposer) {
-		p.Reviewer = new(laggingReviewer)
+		p.Rechecker = new(laggingRechecker)
 		pieces := Split(events(1, `{"conflict":true}`), time.Now().Add(time.Minute))
 		ExpectConflicts(pieces)
 		begun := time.Now()
@@ -88,6 +88,6 @@ func TestAnExpectedConflictOutlivesAFailedReview(t *testing.T) {
 		outcomes, err := p.Send(t.Context(), pieces)
 		require.NoError(t, err)
 		require.True(t, outcomes[0].Conflict)
-		require.Equal(t, expectedReviewTime, time.Since(begun))
+		require.Equal(t, expectedRecheckTime, time.Since(begun))
 	})
 }

@@ -29,8 +29,8 @@ type Store interface {
 	EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Record, error]
 }
 
-// Reviewer reviews the conflicts of the events that one node has received. It's safe for concurrent use.
-type Reviewer struct {
+// Rechecker rechecks the conflicts of the events that one node has received. It's safe for concurrent use.
+type Rechecker struct {
 	Store Store
 	// CatchUp waits until Store has every event that was acknowledged before the call.
 	CatchUp func(context.Context) error
@@ -40,9 +40,9 @@ type Reviewer struct {
 	lines  loglimit.Limiter
 }
 
-// Review clears Conflict in the outcome of each record whose payload is the same JSON value as the stored one. A
+// Recheck clears Conflict in the outcome of each record whose payload is the same JSON value as the stored one. A
 // conflict remains if the stored event was removed or erased. After an error, some conflicts are undecided.
-func (r *Reviewer) Review(ctx context.Context, records []byte, outcomes []store.Outcome) error {
+func (r *Rechecker) Recheck(ctx context.Context, records []byte, outcomes []store.Outcome) error {
 	retries := make(map[uint64][]retry)
 	for i, e := range store.SplitRecords(records) {
 		if o := &outcomes[i]; o.Conflict {
@@ -65,7 +65,7 @@ type retry struct {
 }
 
 // compare decides the retries of the event at each position. It follows the log's order, so each block is read once.
-func (r *Reviewer) compare(ctx context.Context, retries map[uint64][]retry) error {
+func (r *Rechecker) compare(ctx context.Context, retries map[uint64][]retry) error {
 	ids := slices.Sorted(maps.Keys(retries))
 	// The leader may have responded before this node has applied the events.
 	if r.Store.LastID() < ids[len(ids)-1] {
@@ -86,7 +86,7 @@ func (r *Reviewer) compare(ctx context.Context, retries map[uint64][]retry) erro
 
 // Report remembers and logs the conflicts among the outcomes of records. It never mentions an event_id or a
 // payload, because that would outlive an erasure.
-func (r *Reviewer) Report(records []byte, outcomes []store.Outcome) {
+func (r *Rechecker) Report(records []byte, outcomes []store.Outcome) {
 	for i, e := range store.SplitRecords(records) {
 		if !outcomes[i].Conflict {
 			continue
@@ -103,7 +103,7 @@ func (r *Reviewer) Report(records []byte, outcomes []store.Outcome) {
 }
 
 // Recent returns the topics with reported conflicts in the last day, or nil if there are none.
-func (r *Reviewer) Recent() *oncelog.ConflictStatus {
+func (r *Rechecker) Recent() *oncelog.ConflictStatus {
 	topics := r.topics.Values()
 	if topics == nil {
 		return nil

@@ -24,8 +24,8 @@ const (
 	reportPatience = time.Minute
 )
 
-// Keeper tells the truncation of the Raft log what the other members and the backups still need.
-type Keeper struct {
+// Tracker tells the truncation of the Raft log what the other members and the backups still need.
+type Tracker struct {
 	Group   *consensus.Group
 	Cluster part.Cluster
 	Disk    *membership.DiskGuard
@@ -47,7 +47,7 @@ type Keeper struct {
 	members map[uuid.UUID]member
 }
 
-// member is what a keeper knows about another member.
+// member is what a tracker knows about another member.
 type member struct {
 	progress
 	// isGuess is set if this node has no record of the member's progress.
@@ -55,35 +55,35 @@ type member struct {
 	isAbsent bool
 	// needsCopy is set once the log has dropped an entry that the member needs.
 	needsCopy bool
-	// objection is why the keeper stopped keeping the member's entries, or "".
+	// objection is why the tracker stopped keeping the member's entries, or "".
 	objection string
 }
 
 // Start makes the first decision. Call it before the log is truncated.
-func (k *Keeper) Start() {
-	k.atStart, _ = k.Group.Log.FirstIndex() // after an error, the log has stopped the node
-	k.saved = loadAbsent(k.Dir)
-	k.Group.Truncation.Keep(k.decide())
+func (t *Tracker) Start() {
+	t.atStart, _ = t.Group.Log.FirstIndex() // after an error, the log has stopped the node
+	t.saved = loadAbsent(t.Dir)
+	t.Group.Truncation.Keep(t.decide())
 }
 
 // Run keeps deciding, and returns unused disk space, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (t *Tracker) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { k.shrink(ctx) })
+	background.Go(func() { t.shrink(ctx) })
 	for sleep.For(ctx, membership.UntilNext(interval)) {
-		keptBefore := k.keptFor()
-		k.Group.Truncation.Keep(k.decide())
-		if k.keptFor() < keptBefore { // a member's entries are now sent or dropped
-			background.Go(func() { k.Group.Log.ReadAhead(ctx) })
+		keptBefore := t.keptFor()
+		t.Group.Truncation.Keep(t.decide())
+		if t.keptFor() < keptBefore { // a member's entries are now sent or dropped
+			background.Go(func() { t.Group.Log.ReadAhead(ctx) })
 		}
-		k.saveAbsent()
+		t.saveAbsent()
 	}
 }
 
 // keptFor counts the absent members whose entries are kept. Only Run's goroutine may call it.
-func (k *Keeper) keptFor() (count int) {
-	for _, m := range k.members {
+func (t *Tracker) keptFor() (count int) {
+	for _, m := range t.members {
 		if m.isAbsent && !m.needsCopy && m.objection == "" {
 			count++
 		}
@@ -91,64 +91,64 @@ func (k *Keeper) keptFor() (count int) {
 	return count
 }
 
-// decide updates what the keeper knows about the members, and returns the first entry to keep.
-func (k *Keeper) decide() uint64 {
-	first, err := k.Group.Log.FirstIndex()
+// decide updates what the tracker knows about the members, and returns the first entry to keep.
+func (t *Tracker) decide() uint64 {
+	first, err := t.Group.Log.FirstIndex()
 	if err != nil {
 		return 0 // the log has stopped the node
 	}
-	answers, current := k.Cluster.Answers(), sync.OnceValue(k.currentLimits)
+	answers, current := t.Cluster.Answers(), sync.OnceValue(t.currentLimits)
 	members := make(map[uuid.UUID]member)
 	// Later entries stay until the next decision, because a member that is far behind now may need them by then.
-	keepFrom := k.Group.Store.Applied().Index
-	for id, name := range k.Cluster.Members() {
-		if id == k.Group.Self {
+	keepFrom := t.Group.Store.Applied().Index
+	for id, name := range t.Cluster.Members() {
+		if id == t.Group.Self {
 			continue
 		}
-		m, before := k.observe(id, answers), k.member(id)
+		m, before := t.observe(id, answers), t.member(id)
 		from, canHelp := m.needs(first)
 		m.needsCopy = !canHelp
 		if canHelp {
-			m.objection = k.objection(from, current)
+			m.objection = t.objection(from, current)
 		}
 		if canHelp && m.objection == "" {
 			keepFrom = min(keepFrom, from)
 		}
 		if m.isAbsent && !m.isGuess && m.objection != "" && before.objection == "" {
-			k.Logger.Warn("the entries for an absent member are no longer kept, so it will get a full copy",
+			t.Logger.Warn("the entries for an absent member are no longer kept, so it will get a full copy",
 				"node", name, "reason", m.objection)
 		}
 		members[id] = m
 	}
 	forBackups := func() limits { return current().forBackups() }
-	if from := k.NeededForBackup(); from < keepFrom && k.objection(from, forBackups) == "" {
+	if from := t.NeededForBackup(); from < keepFrom && t.objection(from, forBackups) == "" {
 		keepFrom = from
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.members = members
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.members = members
 	return keepFrom
 }
 
 // observe returns a member's latest progress.
-func (k *Keeper) observe(id uuid.UUID, answers map[uuid.UUID]membership.Answer) member {
+func (t *Tracker) observe(id uuid.UUID, answers map[uuid.UUID]membership.Answer) member {
 	if a, ok := answers[id]; ok {
 		// This node's own answer is always from the latest round.
-		return member{progress: progress{a.Applied, a.Last.Index}, isAbsent: !a.At.Equal(answers[k.Group.Self].At)}
+		return member{progress: progress{a.Applied, a.Last.Index}, isAbsent: !a.At.Equal(answers[t.Group.Self].At)}
 	}
-	if saved, ok := k.saved[id]; ok {
+	if saved, ok := t.saved[id]; ok {
 		return member{progress: saved, isAbsent: true}
 	}
 	// The member may need all that the log had at the start. If the guess followed the log's beginning, the
 	// log would fill up again and again.
-	return member{progress: progress{k.atStart, k.atStart}, isGuess: true, isAbsent: true}
+	return member{progress: progress{t.atStart, t.atStart}, isGuess: true, isAbsent: true}
 }
 
 // NeededForBackup returns the first entry that the backups need. It's math.MaxUint64 if they need none, or if
 // the log has already dropped one of them.
-func (k *Keeper) NeededForBackup() uint64 {
-	after := k.Backup()
-	first, _ := k.Group.Log.FirstIndex() // after an error, the log has stopped the node
+func (t *Tracker) NeededForBackup() uint64 {
+	after := t.Backup()
+	first, _ := t.Group.Log.FirstIndex() // after an error, the log has stopped the node
 	switch {
 	case after == 0:
 		return math.MaxUint64
@@ -156,40 +156,40 @@ func (k *Keeper) NeededForBackup() uint64 {
 		return after
 	// This node's report may be from before its absence. If it's elected, it needs the entry where the backups really
 	// end, or it takes them for another history.
-	case k.Group.HasInstalledWithin(reportPatience):
+	case t.Group.HasInstalledWithin(reportPatience):
 		return first
 	}
 	return math.MaxUint64
 }
 
-func (k *Keeper) currentLimits() limits {
+func (t *Tracker) currentLimits() limits {
 	// After an error, a size is 0, and nothing is kept.
-	free, _ := k.Disk.Free()
-	store, _ := k.Group.Store.Size()
+	free, _ := t.Disk.Free()
+	store, _ := t.Group.Store.Size()
 	return limits{
-		setting: k.MaxBytes, free: int64(min(free, math.MaxInt64)), reserve: int64(k.Disk.Reserve), store: int64(store),
+		setting: t.MaxBytes, free: int64(min(free, math.MaxInt64)), reserve: int64(t.Disk.Reserve), store: int64(store),
 	}
 }
 
 // objection returns why the entries from an index onward aren't worth keeping, or "". It only calls current if
 // it must, because that reads the disk.
-func (k *Keeper) objection(from uint64, current func() limits) string {
-	if !k.Group.Truncation.WouldDrop(from) {
+func (t *Tracker) objection(from uint64, current func() limits) string {
+	if !t.Group.Truncation.WouldDrop(from) {
 		return "" // the log has them anyway
 	}
-	return current().objection(k.Group.Truncation.SizeFrom(from))
+	return current().objection(t.Group.Truncation.SizeFrom(from))
 }
 
-func (k *Keeper) member(id uuid.UUID) member {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.members[id]
+func (t *Tracker) member(id uuid.UUID) member {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.members[id]
 }
 
 // Applied returns an entry that a member has applied, even if it's been absent since before this node
 // started. It returns 0 if there is no record of that.
-func (k *Keeper) Applied(id uuid.UUID) uint64 {
-	m := k.member(id)
+func (t *Tracker) Applied(id uuid.UUID) uint64 {
+	m := t.member(id)
 	if m.isGuess {
 		return 0
 	}
@@ -197,25 +197,25 @@ func (k *Keeper) Applied(id uuid.UUID) uint64 {
 }
 
 // HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs.
-func (k *Keeper) HasGivenUp(id uuid.UUID) bool {
-	m := k.member(id)
+func (t *Tracker) HasGivenUp(id uuid.UUID) bool {
+	m := t.member(id)
 	// The member may have installed a copy since its last status.
-	first, _ := k.Group.Log.FirstIndex() // after an error, the log has stopped the node
-	hasCopy := k.Group.CopiedTo(id) >= max(first, 1)
+	first, _ := t.Group.Log.FirstIndex() // after an error, the log has stopped the node
+	hasCopy := t.Group.CopiedTo(id) >= max(first, 1)
 	return m.isAbsent && m.needsCopy && !m.isGuess && !hasCopy
 }
 
 // Describe sets how each absent member of a cluster would catch up. The leader's log decides that.
-func (k *Keeper) Describe(c *oncelog.Cluster, answers map[uuid.UUID]membership.Answer) {
-	leader, _, _ := k.Group.Leader()
+func (t *Tracker) Describe(c *oncelog.Cluster, answers map[uuid.UUID]membership.Answer) {
+	leader, _, _ := t.Group.Leader()
 	first := answers[leader].First
 	if first == 0 { // there is no leader, or its first entry is unknown
 		return
 	}
 	for i, node := range c.Nodes {
 		id, _ := uuid.Parse(node.ID)
-		m := k.member(id)
-		if !m.isAbsent || m.isGuess || node.SeenAt.Equal(answers[k.Group.Self].At) {
+		m := t.member(id)
+		if !m.isAbsent || m.isGuess || node.SeenAt.Equal(answers[t.Group.Self].At) {
 			continue
 		}
 		c.Nodes[i].CatchUp = oncelog.FromCopy

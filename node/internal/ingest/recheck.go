@@ -9,13 +9,13 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// expectedReviewTime leaves a request with expected conflicts the time to resolve them.
-const expectedReviewTime = time.Second
+// expectedRecheckTime leaves a request with expected conflicts the time to resolve them.
+const expectedRecheckTime = time.Second
 
-// Reviewer takes a second look at the conflicts among the outcomes of records.
-type Reviewer interface {
-	// Review clears Conflict where the payloads only differ in spelling. It may wait until ctx ends.
-	Review(ctx context.Context, records []byte, outcomes []store.Outcome) error
+// Rechecker takes a second look at the conflicts among the outcomes of records.
+type Rechecker interface {
+	// Recheck clears Conflict where the payloads only differ in spelling. It may wait until ctx ends.
+	Recheck(ctx context.Context, records []byte, outcomes []store.Outcome) error
 	// Report makes the remaining conflicts known.
 	Report(records []byte, outcomes []store.Outcome)
 }
@@ -27,21 +27,21 @@ func ExpectConflicts(pieces []*Piece) {
 	}
 }
 
-func (p *Proposer) needsReview(piece *Piece, answer raftfsm.BatchResult) bool {
+func (p *Proposer) needsRecheck(piece *Piece, answer raftfsm.BatchResult) bool {
 	isConflict := func(o store.Outcome) bool { return o.Conflict }
-	return p.Reviewer != nil && piece.operations == nil && !piece.isHolds() &&
+	return p.Rechecker != nil && piece.operations == nil && !piece.isHolds() &&
 		slices.ContainsFunc(answer.Outcomes, isConflict)
 }
 
-// review returns the final result of a piece that has conflicts, and releases the piece's space.
-func (p *Proposer) review(ctx context.Context, piece *Piece, answer raftfsm.BatchResult) raftfsm.BatchResult {
+// recheck returns the final result of a piece that has conflicts, and releases the piece's space.
+func (p *Proposer) recheck(ctx context.Context, piece *Piece, answer raftfsm.BatchResult) raftfsm.BatchResult {
 	defer p.release(piece)
 	if piece.expectsConflicts {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, expectedReviewTime)
+		ctx, cancel = context.WithTimeout(ctx, expectedRecheckTime)
 		defer cancel()
 	}
-	if err := p.Reviewer.Review(ctx, piece.records, answer.Outcomes); err != nil {
+	if err := p.Rechecker.Recheck(ctx, piece.records, answer.Outcomes); err != nil {
 		// Nobody waits for the receipts of promised events. And some senders of webhooks never retry, so their
 		// inbox must learn of the conflict, which it resolves with another event_id.
 		if piece.promised || piece.expectsConflicts {
@@ -51,7 +51,7 @@ func (p *Proposer) review(ctx context.Context, piece *Piece, answer raftfsm.Batc
 		return raftfsm.BatchResult{Err: unknown(err)}
 	}
 	if !piece.expectsConflicts {
-		p.Reviewer.Report(piece.records, answer.Outcomes)
+		p.Rechecker.Report(piece.records, answer.Outcomes)
 	}
 	return answer
 }

@@ -35,14 +35,14 @@ func TestANodeThatIsBehindCatchesUpBeforeItCompares(t *testing.T) {
 	records := store.AppendRecord(nil, &oncelog.Event{Topic: "t", EventID: "a", Source: "s", Payload: []byte(`{"n":1.0}`)})
 	outcomes := []store.Outcome{{ID: 1, Duplicate: true, Conflict: true}}
 	log := new(payloads)
-	r := &Reviewer{Store: log, CatchUp: func(context.Context) error { return oncelog.ErrUnavailable }}
-	require.ErrorIs(t, r.Review(t.Context(), records, outcomes), oncelog.ErrUnavailable)
+	r := &Rechecker{Store: log, CatchUp: func(context.Context) error { return oncelog.ErrUnavailable }}
+	require.ErrorIs(t, r.Recheck(t.Context(), records, outcomes), oncelog.ErrUnavailable)
 
 	r.CatchUp = func(context.Context) error {
 		*log = payloads{`{"n":1}`}
 		return nil
 	}
-	require.NoError(t, r.Review(t.Context(), records, outcomes))
+	require.NoError(t, r.Recheck(t.Context(), records, outcomes))
 	require.Equal(t, []store.Outcome{{ID: 1, Duplicate: true}}, outcomes)
 }
 
@@ -69,15 +69,15 @@ func TestManyConflictsCostLittleMoreThanTheirComparisons(t *testing.T) {
 		retries = appendEvent(retries, id, fmt.Sprintf(`{"n": %d}`, id+change))
 		want = append(want, store.Outcome{ID: uint64(id), Conflict: change > 0})
 	}
-	r, got := &Reviewer{Store: s}, make([]store.Outcome, events)
-	reviewing := testing.AllocsPerRun(1, func() {
+	r, got := &Rechecker{Store: s}, make([]store.Outcome, events)
+	rechecking := testing.AllocsPerRun(1, func() {
 		for i := range got {
 			got[i] = store.Outcome{ID: want[i].ID, Conflict: true}
 		}
-		require.NoError(t, r.Review(t.Context(), retries, got))
+		require.NoError(t, r.Recheck(t.Context(), retries, got))
 	})
 	require.Equal(t, want, got)
 	a, b := []byte(`{"n":1234}`), []byte(`{"n": 1234}`)
 	comparing := testing.AllocsPerRun(events, func() { sameValue(a, b) })
-	require.Less(t, reviewing/events-comparing, 4.0)
+	require.Less(t, rechecking/events-comparing, 4.0)
 }

@@ -79,7 +79,7 @@ type declaration struct {
 	// describe is for an operation that a person would have to repeat after a restore or a fence. It gets the meters before
 	// the operation, and the operation's batch.
 	describe func(*Operation, meter.Set, []Operation) description
-	// isRoutine is for an operation that isn't housekeeping, but that a cluster sometimes proposes by itself, see [IsRoutine].
+	// isRoutine is for an operation that isn't housekeeping, but that a cluster sometimes proposes on its own, see [IsRoutine].
 	isRoutine func(*Operation) bool
 	// mayCarry is for an operation that can start a purge, see [FSM.Carries].
 	mayCarry func(*machine, Operation) bool

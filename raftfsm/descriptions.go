@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// description tells what an operation does, for a person whose log lacks it.
+// description explains what an operation does, for a person whose log lacks it.
 type description struct {
 	// text is [ManualChange.Text], or "" if a program has sent the operation on its own.
 	//

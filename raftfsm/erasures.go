@@ -85,7 +85,7 @@ func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 	return e, nil
 }
 
-// requestedErasure returns what a person has asked an EraseEvents to erase, for those who repeat it in another log.
+// requestedErasure returns what a person has asked an EraseEvents to erase, so that they can repeat it in another log.
 func (o *Operation) requestedErasure() oncelog.Erasure {
 	plan, _ := decodeErasure(o.Argument) // check has accepted it
 	e := oncelog.Erasure{Expired: plan.Expired, Reason: plan.Reason}

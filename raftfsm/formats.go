@@ -75,7 +75,7 @@ type format struct {
 	inUse func(*machine) bool
 }
 
-// formats has a row for each kind. The versions with names are those that the store itself must tell apart.
+// formats has a row for each kind. A version only has a name if the store itself depends on it.
 var formats = [...]format{
 	KindPublish:     {store: version.First},
 	KindOpen:        {store: version.First},

@@ -177,7 +177,7 @@ func declare(flags *pflag.FlagSet, keys []key) {
 	}
 }
 
-// ShowConsumer calls show with each row of a table of a consumer's settings. It leaves out those that aren't set.
+// ShowConsumer calls show with each row of a table of a consumer's settings. It leaves out settings that aren't set.
 func ShowConsumer(s *oncelog.ConsumerSettings, show func(label, text string)) {
 	show("topics", strings.Join(topicsOf(*s), " "))
 	for _, k := range consumerKeys(s) {

@@ -310,11 +310,17 @@ func (s *stub) Backup(_ context.Context, c oncelog.Consistency, _ time.Duration)
 }
 
 func (s *stub) TransferLeadership(_ context.Context, to string) (string, error) {
-	return result[string](s, "TransferLeadership", to)
+	if err := s.call("TransferLeadership", to); err != nil {
+		return "", err
+	}
+	return "n3", nil
 }
 
 func (s *stub) Leave(_ context.Context, node string, force bool) (oncelog.Departure, error) {
-	return result[oncelog.Departure](s, "Leave", node, force)
+	if err := s.call("Leave", node, force); err != nil {
+		return oncelog.Departure{}, err
+	}
+	return filled[oncelog.Departure](), nil
 }
 
 func (s *stub) Unfence(_ context.Context, force bool) (oncelog.Unfenced, error) {
@@ -389,6 +395,13 @@ func (s *stub) Remove(_ context.Context, id uint32) ([]string, error) {
 	return result[[]string](s, "RemoveToken", id)
 }
 
+// changedMeter is result for a change of the meter with a name.
+func (s *stub) changedMeter(method, name string, args ...any) (oncelog.MeterStatus, error) {
+	status, err := result[oncelog.MeterStatus](s, method, append([]any{name}, args...)...)
+	status.Name = name
+	return status, err
+}
+
 func (s *stub) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterStatus, bool, error) {
 	status, err := result[oncelog.MeterStatus](s, "CreateMeter", m)
 	return status, !s.isBlank, err
@@ -403,20 +416,20 @@ func (s *stub) Meter(_ context.Context, name string, c oncelog.Consistency) (onc
 }
 
 func (s *stub) ApplyMeterChange(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
-	status, err := result[oncelog.MeterStatus](s, "ChangeMeter", name, c)
+	status, err := s.changedMeter("ChangeMeter", name, c)
 	return status, !s.isBlank, err
 }
 
 func (s *stub) SetMeterKeep(_ context.Context, name, keep string) (oncelog.MeterStatus, error) {
-	return result[oncelog.MeterStatus](s, "SetKeep", name, keep)
+	return s.changedMeter("SetKeep", name, keep)
 }
 
 func (s *stub) SetThresholds(_ context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return result[oncelog.MeterStatus](s, "SetThresholds", name, t, false)
+	return s.changedMeter("SetThresholds", name, t, false)
 }
 
 func (s *stub) SetThresholdsWithNewRules(_ context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return result[oncelog.MeterStatus](s, "SetThresholds", name, t, true)
+	return s.changedMeter("SetThresholds", name, t, true)
 }
 
 func (s *stub) RemoveThresholds(_ context.Context, name string) error {
@@ -516,7 +529,9 @@ func (s *stub) Ack(_ context.Context, name string, a wire.Ack) (wire.Acked, erro
 }
 
 func (s *stub) SeekConsumer(_ context.Context, name string, after uint64) (oncelog.Consumer, error) {
-	return result[oncelog.Consumer](s, "SeekConsumer", name, after)
+	c, err := result[oncelog.Consumer](s, "SeekConsumer", name, after)
+	c.Name = name
+	return c, err
 }
 
 func (s *stub) PauseConsumer(_ context.Context, name string, isPaused bool) (oncelog.Consumer, error) {

@@ -36,17 +36,10 @@ func openWithFiles(t anyT, fs vfs.FS, fileIDs uint64, o Options) *Store {
 }
 
 func openWithFilesIn(t anyT, fs vfs.FS, dir string, fileIDs uint64, o Options) *Store {
-	s, err := Open(dir, Options{
+	return openWith(t, dir, Options{
 		FS: fs, Index: o.Index, Columns: o.Columns, indexFileIDs: fileIDs,
 		MemTableBytes: 1 << 20, FilterBytes: 64 << 10, CacheBytes: 1 << 20,
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			require.ErrorIs(t, err, oncelog.ErrClosed)
-		}
-	})
-	return s
 }
 
 func updateIndex(t anyT, s *Store) {

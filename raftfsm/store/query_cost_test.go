@@ -89,9 +89,7 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const events = 48_000
-	s, err := Open(testDir, Options{FS: vfs.NewMem()})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	s := openForManyEvents(t)
 	fillLone(t, s, events)
 	some, lastSeconds := []string{"some"}, loneTime(events-199)
 
@@ -273,9 +271,7 @@ func TestRangesOfTimeInManyBlocksAgainstTheModel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			random := testenv.NewRand(t)
-			s, err := Open(testDir, Options{FS: vfs.NewMem()})
-			require.NoError(t, err)
-			t.Cleanup(func() { require.NoError(t, s.Close()) })
+			s := openForManyEvents(t)
 			kept := fillSmallBlocks(t, s, random, stamp)
 			half := max(testenv.Cases(20), len(allOrders))
 			for i := range 2 * half {

@@ -28,23 +28,24 @@ const testDir = "data"
 // openStore opens the store on fs and closes it when the test ends.
 func openStore(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
-	return openWith(t, Options{FS: fs, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10})
+	return openWith(t, testDir, Options{FS: fs, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10})
 }
 
 // openForManyEvents is openStore with the default sizes, for a test of reads that would mostly flush and compact otherwise.
 func openForManyEvents(t testing.TB) *Store {
 	t.Helper()
-	return openWith(t, Options{FS: vfs.NewMem()})
+	return openWith(t, testDir, Options{FS: vfs.NewMem()})
 }
 
-func openWith(t testing.TB, o Options) *Store {
+func openWith(t anyT, dir string, o Options) *Store {
 	t.Helper()
-	s, err := Open(testDir, o)
+	s, err := Open(dir, o)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			require.ErrorIs(t, err, oncelog.ErrClosed)
 		}
+		s = nil // or package testing would keep its files in memory until all tests have ended
 	})
 	return s
 }

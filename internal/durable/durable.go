@@ -1,7 +1,7 @@
 // Package durable syncs, renames and locks files.
 //
 // Syncing a file only makes its content survive a power loss. Its name survives once its directory is synced too. No
-// function retries a failed sync, because a second one that succeeds proves nothing.
+// function retries a failed sync, because a later success proves nothing.
 package durable
 
 import (
@@ -49,7 +49,7 @@ func Rename(from, to string) error {
 	return SyncDir(filepath.Dir(to))
 }
 
-// NewSuffix marks the file with which [ReplaceFile] will replace another one. A crash can leave it behind.
+// NewSuffix marks the temporary file of [ReplaceFile], which a crash can leave behind.
 const NewSuffix = ".new"
 
 // ReplaceFile replaces a file atomically: after a crash, it has either its old or its new content.

@@ -51,7 +51,7 @@ type meterTxn struct {
 	*draft
 	*metering
 	filter *rowFilter
-	// reads visits the blocks in the database, which end with the event committed.
+	// reads visits the blocks in the database, which have the events up to the id committed.
 	reads     *read.Log
 	committed uint64
 	memory    *memoryGauges

@@ -69,7 +69,7 @@ type State struct {
 	Digest [sha256.Size]byte
 }
 
-// lastCommit has the store's summary. Its methods are those that only need the summary.
+// lastCommit has the store's summary. It answers the store's questions that need nothing else.
 type lastCommit struct {
 	// stateMu guards summary, so readers always see the state after a complete commit. Only the
 	// goroutine of the state machine writes summary, so that goroutine may read it without the

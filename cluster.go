@@ -25,85 +25,85 @@ const (
 // Cluster is the state of the cluster as one node sees it.
 type Cluster struct {
 	// ID is the cluster's UUID, or "" if the node doesn't belong to a cluster yet.
-	ID string
+	ID string `json:"cluster_id"`
 	// Leader is the leader's name, or "" if the leader is unknown.
-	Leader string
-	Term   uint64
+	Leader string `json:"leader"`
+	Term   uint64 `json:"term"`
 	// Voters is the number of voting nodes. FailureTolerance is how many more of them can fail
 	// before the cluster loses its majority. It's 0 if the majority is already lost.
-	Voters           int
-	FailureTolerance int
-	Nodes            []Member
+	Voters           int      `json:"voters"`
+	FailureTolerance int      `json:"failure_tolerance"`
+	Nodes            []Member `json:"nodes"`
 	// TokenExpires is when the next token expires. It's the zero time if none does.
-	TokenExpires time.Time
+	TokenExpires time.Time `json:"token_expires_at,omitzero"`
 	// RestingRules is how many retention rules rest, see [RetentionRule]. That includes each [MeterStatus.Paused].
-	RestingRules int
+	RestingRules int `json:"resting_rules,omitzero"`
 	// SecondLog describes another log that accepts events that should be in this one. It's "" if
 	// there is none.
-	SecondLog string
+	SecondLog string `json:"second_log,omitzero"`
 	// LostChanges are the changes that a person must repeat in the log that continues, oldest first.
-	LostChanges []LostChange
+	LostChanges []LostChange `json:"lost_changes,omitempty"`
 	// Backup is nil unless the nodes have the setting backup-to.
-	Backup *BackupStatus
+	Backup *BackupStatus `json:"backup,omitzero"`
 	// BrokenLinks lists the pairs of voters that both run, but can't reach each other.
-	BrokenLinks []BrokenLink
+	BrokenLinks []BrokenLink `json:"broken_links,omitempty"`
 	// HandoverWait is nil unless the leader should hand over because it's slow or can't reach a voter, but doesn't.
-	HandoverWait *HandoverWait
+	HandoverWait *HandoverWait `json:"handover_wait,omitzero"`
 	// SkippedUsage has the latest events of the last day that the meters couldn't measure, the latest first. The
 	// node that responds forgets them when it restarts.
-	SkippedUsage []SkippedUsage
+	SkippedUsage []SkippedUsage `json:"skipped_usage,omitempty"`
 	// Health summarizes the other fields in words.
-	Health Health
+	Health Health `json:"health,omitzero"`
 }
 
 // Member is one node of the cluster.
 type Member struct {
 	// Name is the node's name for people, and ID is its UUID.
-	Name   string
-	ID     string
-	Role   Role
-	Status Liveness
+	Name   string   `json:"name"`
+	ID     string   `json:"id"`
+	Role   Role     `json:"role"`
+	Status Liveness `json:"status"`
 	// HTTPAddr, RaftAddr and GossipAddr have the form host:port.
-	HTTPAddr   string
-	RaftAddr   string
-	GossipAddr string
+	HTTPAddr   string `json:"http_addr"`
+	RaftAddr   string `json:"raft_addr"`
+	GossipAddr string `json:"gossip_addr"`
 	// SeenAt is when the node last responded. It's the zero time if it hasn't responded yet.
-	SeenAt time.Time
+	SeenAt time.Time `json:"seen_at"`
 	// AppliedIndex is the node's last applied index at SeenAt. Lag is how many log entries that is
 	// behind the cluster's current commit index.
-	AppliedIndex uint64
-	Lag          uint64
+	AppliedIndex uint64 `json:"applied_index"`
+	Lag          uint64 `json:"lag"`
 	// Level reports whether the node responds and is close enough to the leader to vote.
-	Level   bool
-	Version string
+	Level   bool   `json:"level"`
+	Version string `json:"version"`
 	// Clock is the time that the node's own clock showed at SeenAt. It's the zero time if that is
 	// unknown.
-	Clock time.Time
+	Clock time.Time `json:"clock,omitzero"`
 	// DiskFree is the free space on the node's disk at SeenAt, in bytes.
-	DiskFree uint64
+	DiskFree uint64 `json:"disk_free_bytes"`
 	// DiskLow reports whether the node rejects events because its disk is nearly full.
-	DiskLow bool
+	DiskLow bool `json:"disk_low,omitzero"`
 	// CertificateExpires is when the certificate for the node's API expires. It's the zero time if
 	// the node generates its own certificates.
-	CertificateExpires time.Time
+	CertificateExpires time.Time `json:"certificate_expires_at,omitzero"`
 	// Secrets contains the public ids of the cluster secrets that the node accepts. The first is
 	// the one that the node uses.
-	Secrets []string
+	Secrets []string `json:"secrets,omitempty"`
 	// Problem explains why the node rejects events, can't vote or has stopped. It's "" if there's
 	// no problem.
-	Problem string
+	Problem string `json:"problem,omitempty"`
 	// CatchUp is how a node that doesn't respond would catch up if it returned now. It's "" for other nodes,
 	// and if that is unknown.
-	CatchUp CatchUp
+	CatchUp CatchUp `json:"catch_up,omitempty"`
 	// Slow is nil unless the node is much slower than another voter.
-	Slow *Slowness
+	Slow *Slowness `json:"slow,omitzero"`
 	// SlowDisk is set if the node's disk is much slower than another voter's, but Slow names no fault, for example
 	// because each majority has a slow disk.
-	SlowDisk *Slowness
+	SlowDisk *Slowness `json:"slow_disk,omitzero"`
 	// Rejections has the ten causes for which the node has last rejected events, the latest first.
-	Rejections []Rejection
+	Rejections []Rejection `json:"rejections,omitempty"`
 	// SlowQueries has up to five queries: the running ones, starting with the oldest, and then the latest that ended.
-	SlowQueries []SlowQuery
+	SlowQueries []SlowQuery `json:"slow_queries,omitempty"`
 	Vitals
 }
 
@@ -119,7 +119,7 @@ const (
 )
 
 // Vitals is what a node reports about itself, and what the cluster's status passes on unchanged. The
-// status that nodes exchange, [Member] and the API's document all embed it, so a new field is only
+// status that nodes exchange and [Member] both embed it, so a new field is only
 // declared here, with its name in JSON. Nodes of earlier versions leave a new field out, so its zero
 // value must mean "unknown".
 //
@@ -230,78 +230,78 @@ type BackupStatus struct {
 type Unfenced struct {
 	// Cluster is the log's id. InsteadOf is the log that it had yielded to, or "" if it wasn't
 	// fenced.
-	Cluster   string
-	InsteadOf string
+	Cluster   string `json:"cluster_id"`
+	InsteadOf string `json:"instead_of,omitzero"`
 	// Accepting reports whether the log accepts events now, which also needs a majority.
-	Accepting bool
+	Accepting bool `json:"accepting"`
 }
 
 // LostChange is a change that a person has made, such as an erasure or a revoked token, but that
 // only one of two related logs has. The cluster reports it until someone dismisses it.
 type LostChange struct {
 	// ID identifies the change in a request to dismiss it.
-	ID string
+	ID string `json:"id"`
 	// Log is the id of the log that has the change, and At is when it was made there.
-	Log string
-	At  time.Time
+	Log string    `json:"cluster_id"`
+	At  time.Time `json:"at"`
 	// Text says how to repeat the change, such as "revoke the token 5f3a9c01".
-	Text string
+	Text string `json:"text"`
 }
 
 // Departure describes a node that has permanently left the cluster.
 type Departure struct {
-	Name string
-	ID   string
+	Name string `json:"name"`
+	ID   string `json:"id"`
 	// Voters and FailureTolerance describe the remaining cluster.
-	Voters           int
-	FailureTolerance int
+	Voters           int `json:"voters"`
+	FailureTolerance int `json:"failure_tolerance"`
 }
 
 // Frame is the state of the cluster at one moment, as one node sees it. A node makes a frame every
 // second.
 type Frame struct {
-	At time.Time
+	At time.Time `json:"at"`
 	// Node is the name of the node that made the frame.
-	Node    string
-	Cluster Cluster
+	Node    string  `json:"node"`
+	Cluster Cluster `json:"cluster"`
 	// Stats contains the statistics of Node. Its Topics are only those with the most events.
 	// TopicCount is the number of all topics.
-	Stats      Stats
-	TopicCount int
+	Stats      Stats `json:"stats"`
+	TopicCount int   `json:"topics"`
 	// Consumers contains the durable consumers that need attention most, without their claims.
 	// ConsumerCount is the number of all consumers.
-	Consumers     []Consumer
-	ConsumerCount int
+	Consumers     []Consumer `json:"consumers,omitzero"`
+	ConsumerCount int        `json:"consumer_count,omitzero"`
 	// Sample is the newest sample of the [History].
-	Sample Sample
+	Sample Sample `json:"sample"`
 	// Changes contains the changes since the previous frame.
-	Changes []Change
+	Changes []Change `json:"changes"`
 	// AgreedIndex is the last applied index at which the digests of all responding nodes were
 	// compared and equal. It's 0 before the first comparison.
-	AgreedIndex uint64
+	AgreedIndex uint64 `json:"agreed_index"`
 	// AgreedEvents is how many events the log had at AgreedIndex.
-	AgreedEvents uint64
+	AgreedEvents uint64 `json:"-"`
 	// Differences counts the comparisons in which the digests differed at the same index. It must
 	// stay 0.
-	Differences uint64
+	Differences uint64 `json:"differences"`
 	// Differ reports whether the digests differed in the last comparison.
-	Differ bool
+	Differ bool `json:"differ"`
 }
 
 // Sample contains the figures for one second. Events are counted for the whole cluster.
 type Sample struct {
 	// Second is the time in seconds since 1970.
-	Second int64
+	Second int64 `json:"second"`
 	// Commit is the highest commit index of any node at the end of the second.
-	Commit     uint64
-	Stored     uint64
-	Duplicates uint64
+	Commit     uint64 `json:"commit"`
+	Stored     uint64 `json:"stored"`
+	Duplicates uint64 `json:"duplicates"`
 	// P50 and P99 are the median and the 99th percentile of the time that publishing took, on all
 	// nodes together. They are 0 if nothing was published.
-	P50 time.Duration
-	P99 time.Duration
+	P50 time.Duration `json:"p50"`
+	P99 time.Duration `json:"p99"`
 	// Leader is the leader's name, or "" if there was none.
-	Leader string
+	Leader string `json:"leader"`
 }
 
 // Change is something that happened to the cluster or to one of its nodes.
@@ -358,8 +358,8 @@ const (
 // History is what a node remembers: one sample for each of the last 900 seconds, and the last 64
 // changes, the oldest first. There's no sample for a second in which the node wasn't running.
 type History struct {
-	Samples []Sample
-	Changes []Change
+	Samples []Sample `json:"samples"`
+	Changes []Change `json:"changes"`
 }
 
 // CopyStatus describes a full copy of the store that a node is getting from the leader.

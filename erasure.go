@@ -28,16 +28,16 @@ var ErrErased = errors.New("erased")
 // It's safe to repeat an Erasure.
 type Erasure struct {
 	// IDs are the positions of the events, in any order. A position may occur more than once.
-	IDs []uint64
+	IDs []uint64 `json:"ids,omitempty"`
 	// Expired also purges the remains of all events that retention has removed.
-	Expired bool
+	Expired bool `json:"expired,omitzero"`
 	// Log is the id of the log that IDs refer to. Always set it if you know it, because a restored
 	// log reuses positions. With the id of another log, nothing is erased.
-	Log string
+	Log string `json:"log,omitempty"`
 	// Reason is kept in [Erasures.Recent], so it must not contain what you want to erase.
-	Reason string
+	Reason string `json:"reason,omitempty"`
 	// Refused also purges the payloads of all holds and refused events, which only the Raft logs have.
-	Refused bool
+	Refused bool `json:"refused,omitzero"`
 }
 
 // Validate returns a [*ValidationError] if the request selects nothing or exceeds a limit.
@@ -61,31 +61,31 @@ func (e *Erasure) Validate() error {
 // Erased is the result of an [Erasure].
 type Erased struct {
 	// Count is the number of events that were still there.
-	Count uint64
+	Count uint64 `json:"erased"`
 	// Pending names the nodes whose files may still contain the events.
-	Pending []string
+	Pending []string `json:"pending"`
 }
 
 // Erasures describes all erasures of a log.
 type Erasures struct {
 	// Count is the number of events that were ever erased.
-	Count uint64
+	Count uint64 `json:"erased"`
 	// Pending names the nodes whose files may still contain erased events.
-	Pending []string
+	Pending []string `json:"pending"`
 	// Recent has the last requests, the newest first.
-	Recent []ErasureRecord
+	Recent []ErasureRecord `json:"recent"`
 	// Purging has the position that each node's running purge has reached, by the node's name. It only shows
 	// progress: a node that isn't listed may still be pending.
-	Purging map[string]uint64
+	Purging map[string]uint64 `json:"purging,omitempty"`
 }
 
 // ErasureRecord is what the log remembers about an [Erasure] or a [Forgetting]. If the request removed
 // something other than stored events, Reason begins by saying what.
 type ErasureRecord struct {
-	At time.Time
+	At time.Time `json:"at"`
 	// By is the name of the token that sent the request, or "" if there was none.
-	By     string
-	Reason string
+	By     string `json:"by"`
+	Reason string `json:"reason"`
 	// Count is the number of events that were still there.
-	Count uint64
+	Count uint64 `json:"count"`
 }

@@ -69,11 +69,11 @@ var (
 type FieldError struct {
 	// Pointer is a JSON pointer to the field (RFC 6901), such as "/3/event_id". It's "" if the
 	// error concerns the whole text.
-	Pointer string
+	Pointer string `json:"pointer"`
 	// Detail continues the sentence that starts with the pointer, such as "must not be empty".
-	Detail string
+	Detail string `json:"detail"`
 	// Code is [FieldTooOld] or "". Later versions may add codes.
-	Code string
+	Code string `json:"code,omitzero"`
 }
 
 // FieldTooOld is the [FieldError.Code] of a timestamp that is too old to check for duplicates; see [RetentionRule.KeepKeys].

@@ -3,12 +3,12 @@ package oncelog
 // Health describes the state of the cluster in words. The web page and the command line show the
 // same text.
 type Health struct {
-	Tone Tone
+	Tone Tone `json:"tone"`
 	// Text is the headline: how many nodes are running, who leads, how many failures the cluster
 	// survives, and which consumer is stuck or has dead letters.
-	Text string
+	Text string `json:"text"`
 	// Advice is what to do next. If nothing is wrong, it explains how we know that.
-	Advice string
+	Advice string `json:"advice"`
 }
 
 // Tone is the urgency of a [Health].

@@ -31,41 +31,41 @@ const (
 // neither retention nor an erasure lowers its totals. Only Keep and the fields of a [MeterChange] can change later.
 type Meter struct {
 	// Name follows the rules for a consumer's name.
-	Name string
+	Name string `json:"name"`
 	// Topics selects the events. It must not be empty.
-	Topics TopicPatterns
+	Topics TopicPatterns `json:"topics"`
 	// Where has conditions like [Query.Where], except those with ~.
-	Where []string
+	Where []string `json:"where,omitempty"`
 	// Sum is the field to add up. Without it, the meter only counts.
-	Sum string
+	Sum string `json:"sum,omitempty"`
 	// By groups the events by the texts of these fields.
-	By []string
+	By []string `json:"by,omitempty"`
 	// Window is like [Aggregation.Window], as in "minute", "6h" or "month". With "", each group has one total. A
 	// spelling such as "1d" is stored as the window's name. A window below an hour needs Keep.
-	Window string
+	Window string `json:"window,omitempty"`
 	// Zone is the IANA time zone whose clock the windows follow, or the months of a [Statement]. "" means UTC.
-	Zone string
+	Zone string `json:"zone,omitempty"`
 	// Grants is a topic whose events grant allowances and credit. With it, the meter keeps a [Balance] for
 	// each group, from which the events of Topics are paid, and a limit on the meter is an overdraft. Such a
 	// meter needs Sum, has no Window, and only counts the events after its creation, unless After is set.
 	//
 	// A grant's payload has the fields of Sum and By, and "expires": [Never] for credit, or a time in RFC 3339
 	// for an allowance, which may also have "starts".
-	Grants string
+	Grants string `json:"grants,omitempty"`
 	// After builds a balance from the stored events after this position, in log order. Its topic of grants may
 	// then have events, and may serve another balance. A definition without After matches an existing balance
 	// with any. In a [MeterStatus], After is nil: see [MeterStatus.CountsAfter].
-	After *uint64
-	// Also has further functions to keep in each row. They don't affect limits, holds or [MeterQuery.Top], and a
-	// read only returns them with [MeterQuery.Also]. A balance has none.
-	Also MeterFunctions
+	After *uint64 `json:"after,omitempty"`
 	// Keep is how long a row stays after its window has ended, such as "2h" or "30d". With "" or [KeepForever], rows
 	// stay. It's ignored if the meter exists.
-	Keep string
+	Keep string `json:"keep,omitempty"`
 	// Aliases has other names for the fields of Sum and Also, each as FIELD=ALIAS, such as "usd=cost". The first alias in
 	// which an event has a number counts, and otherwise the field itself. Results keep the field's name. Grants, conditions
 	// and [Thresholds.Of] ignore aliases. A definition without Aliases matches an existing meter with any.
-	Aliases []string
+	Aliases []string `json:"aliases,omitempty"`
+	// Also has further functions to keep in each row. They don't affect limits, holds or [MeterQuery.Top], and a
+	// read only returns them with [MeterQuery.Also]. A balance has none.
+	Also MeterFunctions `json:"also,omitempty"`
 }
 
 // KeepForever is the value of [Meter.Keep] for rows that never expire.
@@ -273,9 +273,9 @@ func (f *Forgetting) Validate() error { return (&Erasure{Refused: true, Reason: 
 // Forgotten is the result of removing rows from a meter.
 type Forgotten struct {
 	// Rows is the number of rows that were removed.
-	Rows uint64
+	Rows uint64 `json:"forgotten"`
 	// Pending names the nodes whose files may still contain their texts.
-	Pending []string
+	Pending []string `json:"pending"`
 }
 
 // Limits maps the names of meters to the total that an event's row must not exceed. An event's amount
@@ -447,7 +447,11 @@ const MaxMeterFunctions = 8
 // meaning of its [FunctionKind], except that Last only uses numeric values, and returns them in their shortest form.
 // A text could be personal data, and an erasure doesn't reach a meter's rows.
 type MeterFunctions struct {
-	Sum, Min, Max, Avg, Last []string
+	Sum  []string `json:"sum,omitempty"`
+	Min  []string `json:"min,omitempty"`
+	Max  []string `json:"max,omitempty"`
+	Avg  []string `json:"avg,omitempty"`
+	Last []string `json:"last,omitempty"`
 }
 
 // List returns the functions in the order of a response's columns.
@@ -514,11 +518,12 @@ const (
 type MeterChange struct {
 	// Topics replaces [Meter.Topics], and must select all that those do. To stop counting a topic, add a condition such as
 	// "topic!=batch".
-	Topics TopicPatterns
+	Topics TopicPatterns `json:"topics,omitzero"`
 	// Where and Aliases replace [Meter.Where] and [Meter.Aliases].
-	Where, Aliases []string
+	Where   []string `json:"where,omitzero"`
+	Aliases []string `json:"aliases,omitzero"`
 	// Protected sets [MeterStatus.Protected].
-	Protected *bool
+	Protected *bool `json:"protected,omitzero"`
 }
 
 // Validate returns a [*ValidationError] that lists what no meter would accept, or nil. The node checks the rest.
@@ -534,10 +539,11 @@ func (c *MeterChange) Validate() error {
 
 // MeterRevision is what a meter reads in a range of the log, which ends with the After of the next revision.
 type MeterRevision struct {
-	Topics         TopicPatterns
-	Where, Aliases []string
+	Topics  TopicPatterns `json:"topics"`
+	Where   []string      `json:"where"`
+	Aliases []string      `json:"aliases"`
 	// After is the last position before the revision. For the original, it's [MeterStatus.CountsAfter].
-	After uint64
+	After uint64 `json:"after"`
 }
 
 // RevisionAt returns the revision that applies to the event at a position. For a meter that was never changed, and for a

@@ -159,12 +159,13 @@ func (q *Query) IsFiltered() bool { return len(q.Where)+len(q.Search) > 0 }
 // Warning says that a valid query probably doesn't mean what its author thinks, or that its result
 // may be incomplete. A warning never changes a result.
 type Warning struct {
-	Code WarningCode
+	Code WarningCode `json:"code"`
 	// Parameter is the name in the API of the query's part that the warning is about, such as "where",
 	// and Value is that part's value. Both are "" for a warning about the whole query.
-	Parameter, Value string
+	Parameter string `json:"parameter,omitempty"`
+	Value     string `json:"value,omitempty"`
 	// Detail names the problem and the likely intention. Its wording can change.
-	Detail string
+	Detail string `json:"detail"`
 }
 
 // String returns a message for the user.

@@ -6,27 +6,27 @@ import "time"
 // the node applied the entry AppliedIndex.
 type Stats struct {
 	// Received counts all acknowledged events: Received = Unique + Duplicates.
-	Received   uint64
-	Unique     uint64
-	Duplicates uint64
+	Received   uint64 `json:"total_received_queued"`
+	Unique     uint64 `json:"unique_processed_db"`
+	Duplicates uint64 `json:"estimated_duplicate_dropped"`
 	// Topics is sorted by name.
-	Topics []TopicStats
-	Uptime time.Duration
+	Topics []TopicStats  `json:"topics_count"`
+	Uptime time.Duration `json:"uptime_seconds"`
 	// Conflicts counts the duplicates whose payload isn't byte for byte the stored one. That includes retries that
 	// only spell it differently, whose receipts have no conflict. [Vitals.Conflicts] leaves those out.
-	Conflicts uint64
+	Conflicts uint64 `json:"conflicts"`
 	// Node and Leader are names. Leader is "" if the leader is unknown.
-	Node   string
-	Leader string
+	Node   string `json:"node"`
+	Leader string `json:"leader"`
 	// AppliedIndex is the index of the last applied entry of the Raft log. Term is the node's
 	// current term.
-	Term         uint64
-	AppliedIndex uint64
+	Term         uint64 `json:"term"`
+	AppliedIndex uint64 `json:"applied_index"`
 	// Digest is "sha256:" followed by 64 hexadecimal digits. Nodes with the same AppliedIndex have
 	// the same digest.
-	Digest string
+	Digest string `json:"digest"`
 	// Retained is how many of the unique events retention hasn't removed.
-	Retained uint64
+	Retained uint64 `json:"retained"`
 }
 
 // TopicStats contains the statistics of one topic.

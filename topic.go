@@ -16,26 +16,26 @@ type RetentionRule struct {
 	// Topic is the name of a topic, or a prefix followed by *. An exact name wins over any prefix,
 	// and a longer prefix over a shorter one. The default rule, whose Topic is "", applies to all
 	// other topics.
-	Topic string
+	Topic string `json:"topic,omitempty"`
 	// MaxAge is the maximum time since the log received an event, in whole seconds. MaxEvents and
 	// MaxBytes limit the whole topic. 0 means no limit.
-	MaxAge    time.Duration
-	MaxEvents uint64
-	MaxBytes  uint64
+	MaxAge    time.Duration `json:"max_age_seconds,omitzero"`
+	MaxEvents uint64        `json:"max_events,omitzero"`
+	MaxBytes  uint64        `json:"max_bytes,omitzero"`
 	// Resting means that the rule removes nothing until someone sets it again. When a cluster is
 	// restored from a backup, all its rules rest: most events could be older than the limit by
 	// then.
-	Resting bool
+	Resting bool `json:"resting,omitzero"`
 	// Forever makes the rule keep all events, whatever a more general rule says. The rule must not
 	// have a limit then.
-	Forever bool
+	Forever bool `json:"forever,omitzero"`
 	// Literal means that Topic ends in *, but isn't a prefix. Only version 0.1.0 could set such a
 	// rule, and an upgrade must not extend it to other topics.
-	Literal bool
+	Literal bool `json:"literal,omitzero"`
 	// KeepKeys lets the keys of removed events expire, so that the topic stops growing. A retry within this time is a
 	// duplicate. A later retry is never stored if it has its original timestamp, but may be stored again if it has a new
 	// one. KeepKeys needs a Topic, and must be at least [MinKeepKeys] and MaxAge. With 0, keys are permanent.
-	KeepKeys time.Duration
+	KeepKeys time.Duration `json:"keep_keys_seconds,omitzero"`
 }
 
 // MinKeepKeys is the shortest [RetentionRule.KeepKeys].
@@ -89,9 +89,9 @@ const (
 type Schema struct {
 	// Topic is the name of a topic, or a prefix followed by *. An exact name wins over any prefix,
 	// and a longer prefix over a shorter one.
-	Topic string
+	Topic string `json:"topic"`
 	// Document is a JSON Schema. It follows draft 2020-12, unless its $schema names another draft.
-	Document json.RawMessage
+	Document json.RawMessage `json:"schema"`
 }
 
 // Validate returns a [*ValidationError] if no event can have the topic, or if the document is empty

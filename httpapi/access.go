@@ -50,31 +50,45 @@ func (a *Access) curl(addr string) string {
 	return options + scheme + addr
 }
 
-// check returns an error unless g is sufficient for a method. g is nil for a sender without a token.
-func (n need) check(g *access.Grant, method string) error {
-	enough := n.rightsFor(method)
+// need is what the sender of a request needs.
+type need struct {
+	// rights has the rights of which one is enough. It's empty if the sender needs no token.
+	rights []access.Right
+	// always is set if the need applies even while requests without a token are accepted.
+	always bool
+	// signature is set if a signature in the request identifies its sender. guard doesn't apply
+	// then.
+	signature bool
+	// protocol is set if the sender is a log shipper. It then has more ways to send a token, and gets
+	// errors in its own format.
+	protocol protocol
+}
+
+// right returns the need for any one of some rights.
+func right(enough ...access.Right) need { return need{rights: enough} }
+
+// anyToken is for paths that don't exist: it only makes the server identify the sender.
+var anyToken = right(access.Read)
+
+// check returns an error unless g is sufficient. g is nil for a sender without a token.
+func (n need) check(g *access.Grant) error {
 	switch {
 	case g == nil && n.always:
 		return errAdminNeeded
-	case g == nil || n.right == "":
+	case g == nil || len(n.rights) == 0 || slices.ContainsFunc(n.rights, g.May):
 		return nil
-	case !slices.ContainsFunc(enough, g.May):
-		return newProblem(http.StatusForbidden, codeForbidden, "%s", g.Denial(enough[0]))
-	case n.allTopics && g.Allowed() != nil:
-		return newProblem(http.StatusForbidden, codeForbidden,
-			"the token %q may read some topics, and this tells of all", g.Name)
 	}
-	return nil
+	return newProblem(http.StatusForbidden, codeForbidden, "%s", g.Denial(n.rights[0]))
 }
 
-// authorize returns an error unless a request may come from its origin, and its sender may use its
-// route, which is nil if the path has none. The context of the returned request contains the
+// authorize returns an error unless a request may come from its origin, and its sender has the right
+// for its route. e is nil if the path has no route. The context of the returned request contains the
 // sender's grant, even if the request is rejected: the audit log names the token.
-func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
+func (s *Server) authorize(r *http.Request, e *endpoint) (*http.Request, error) {
 	a := &s.cfg.Access
-	needed := need{right: access.Read}
-	if rt != nil {
-		needed = rt.needs
+	needed := anyToken
+	if e != nil {
+		needed = e.needsFor(r.Method)
 	}
 	if needed.protocol != 0 {
 		r = withBearer(r)
@@ -89,7 +103,7 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 	switch {
 	case a.TLS != nil && !isEncrypted(r) && !isLocal(r):
 		err = errTLSNeeded
-	case a.IsRoot == nil || needed.right == "":
+	case a.IsRoot == nil || len(needed.rights) == 0:
 	default:
 		g, err = s.identify(r)
 	}
@@ -100,8 +114,8 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 		}
 		g, err = nil, nil
 	}
-	if err == nil && rt != nil {
-		err = needed.check(g, r.Method)
+	if err == nil && e != nil {
+		err = needed.check(g)
 	}
 	if g != nil {
 		r = r.WithContext(withGrant(r.Context(), g))

@@ -42,6 +42,7 @@ func secured(t *testing.T, log httpapi.Log, change func(*httpapi.Config)) (addr 
 		},
 	}
 	cfg.Consumers, _ = log.(httpapi.Consumers)
+	cfg.Meters, _ = log.(httpapi.Meters)
 	cfg.OnBackupReport = func(bool) error { return nil }
 	cfg.OnExportReport = func(string, bool) error { return nil }
 	if change != nil {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -19,23 +20,32 @@ func (s *Server) auditChange(r *http.Request, action, subject string, attrs ...a
 	s.log.NoteChange(oncelog.AuditedChange{By: senderOf(r), From: hostOf(r.RemoteAddr), Action: action, Subject: subject})
 }
 
+// audit is [Server.auditChange] for the call's own actions and subject, if it has had an effect.
+func (c *call) audit(hasEffect bool, attrs ...any) {
+	if !hasEffect {
+		return
+	}
+	for _, action := range c.actions {
+		c.server.auditChange(c.Request, action, c.subject, attrs...)
+	}
+}
+
 // auditIfUnknown records an attempt whose error leaves its outcome unknown. The change may still take effect, and a retry
 // would then find nothing to change or to record.
-func (s *Server) auditIfUnknown(r *http.Request, err error, action, subject string) {
+func (c *call) auditIfUnknown(err error) {
 	if err == nil || wire.ProblemOf(err).Outcome != wire.OutcomeUnknown {
 		return
 	}
 	// The request may have failed before its subject was checked.
-	subject = strings.ToValidUTF8(subject[:min(len(subject), oncelog.MaxNameBytes)], "")
-	s.auditChange(r, action+" (outcome unknown)", subject, "subject", subject)
+	subject := strings.ToValidUTF8(c.subject[:min(len(c.subject), oncelog.MaxNameBytes)], "")
+	for _, action := range c.actions {
+		c.server.auditChange(c.Request, action+" (outcome unknown)", subject, "subject", subject)
+	}
 }
 
 // listChanges handles GET /audit.
-func (s *Server) listChanges(w http.ResponseWriter, r *http.Request) error {
-	if _, err := newParams(r); err != nil {
-		return err
-	}
-	return answerWith(s, w, r, s.log.Audit, wire.AppendAudit)
+func (s *Server) listChanges(ctx context.Context, _ *call) (oncelog.Audit, error) {
+	return s.log.Audit(ctx)
 }
 
 // audit returns the logger for what the sender of a request has done. Call it directly only for routine work, such

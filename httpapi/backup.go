@@ -91,20 +91,3 @@ func (s *Server) sendAll(r *http.Request, out *chunkWriter, content io.Reader) {
 	}
 	panic(http.ErrAbortHandler)
 }
-
-// reportBackup handles POST /backup/reports.
-func (s *Server) reportBackup(w http.ResponseWriter, r *http.Request) error {
-	if err := requireContentType(r); err != nil {
-		return err
-	}
-	saved, err := readJSON(s, w, r, (*wire.Decoder).BackupReport)
-	if err != nil {
-		return err
-	}
-	if err := s.cfg.OnBackupReport(saved); err != nil {
-		return err
-	}
-	s.audit(r).Info("nightly backup reported", "saved", saved)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
-}

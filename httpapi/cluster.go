@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -18,45 +20,37 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 	if media == mediaStream {
 		return s.watchCluster(w, r)
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Cluster, error) {
-		cluster, err := s.log.Cluster(ctx)
-		return &cluster, err
-	}, wire.AppendCluster)
+	return respond(s, w, r, func(ctx context.Context, _ *call) (oncelog.Cluster, error) { return s.log.Cluster(ctx) })
 }
 
 // transferLeadership handles POST /cluster/transfer-leadership.
-func (s *Server) transferLeadership(w http.ResponseWriter, r *http.Request) error {
-	to, err := readJSON(s, w, r, optional((*wire.Decoder).Transfer))
-	if err != nil {
-		return err
-	}
-	return answerWith(s, w, r, func(ctx context.Context) (string, error) {
-		leader, err := s.log.TransferLeadership(ctx, to)
-		s.auditIfUnknown(r, err, "leadership transferred", to)
-		if err == nil {
-			s.auditChange(r, "leadership transferred", leader, "to", leader)
-		}
-		return leader, err
-	}, func(dst []byte, leader string) ([]byte, error) { return wire.AppendLeader(dst, leader), nil })
+func (s *Server) transferLeadership(ctx context.Context, c *call, t wire.Transfer) (wire.Transferred, error) {
+	leader, err := s.log.TransferLeadership(ctx, t.To)
+	c.subject = cmp.Or(leader, t.To)
+	c.audit(err == nil, "to", leader)
+	return wire.Transferred{Leader: leader}, err
 }
 
 // leave handles POST /cluster/leave.
-func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
-	if err := requireContentType(r); err != nil {
-		return err
-	}
-	request, err := readJSON(s, w, r, (*wire.Decoder).Leave)
-	if err != nil {
-		return err
-	}
-	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.Departure, error) {
-		departed, err := s.log.Leave(ctx, request.Node, request.Force)
-		s.auditIfUnknown(r, err, "node removed", request.Node)
-		if err == nil {
-			s.auditChange(r, "node removed", departed.Name, "node", departed.Name, "id", departed.ID, "force", request.Force)
-		}
-		return &departed, err
-	}, wire.AppendDeparture)
+func (s *Server) leave(ctx context.Context, c *call, l wire.Leave) (oncelog.Departure, error) {
+	departed, err := s.log.Leave(ctx, l.Node, l.Force)
+	c.subject = cmp.Or(departed.Name, l.Node)
+	c.audit(err == nil, "node", departed.Name, "id", departed.ID, "force", l.Force)
+	return departed, err
+}
+
+// unfence handles POST /cluster/unfence.
+func (s *Server) unfence(ctx context.Context, c *call, request wire.Unfence) (oncelog.Unfenced, error) {
+	u, err := s.log.Unfence(ctx, request.Force)
+	c.audit(u.InsteadOf != "", "instead_of", u.InsteadOf, "force", request.Force)
+	return u, err
+}
+
+// dismiss handles POST /cluster/dismiss.
+func (s *Server) dismiss(ctx context.Context, c *call, d wire.Dismiss) (wire.Dismissed, error) {
+	left, err := s.log.Dismiss(ctx, d.Changes)
+	c.audit(err == nil, "changes", d.Changes)
+	return wire.Dismissed{Left: left}, err
 }
 
 // maxWatchers limits the streams of GET /cluster, each of which holds a connection.
@@ -80,13 +74,12 @@ func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 	out.peer.start(r.Context(), cancel)
 
 	past, frames := s.log.Watch(ctx)
-	err := out.sendEvent("history", func(dst []byte) ([]byte, error) { return wire.AppendHistory(dst, &past) })
+	err := out.sendEvent("history", &past)
 	if err != nil || r.Method == http.MethodHead {
 		return err
 	}
 	for f := range frames {
-		err := out.sendEvent("frame", func(dst []byte) ([]byte, error) { return wire.AppendFrame(dst, &f) })
-		if err != nil {
+		if err := out.sendEvent("frame", &f); err != nil {
 			return err
 		}
 	}
@@ -94,12 +87,12 @@ func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 }
 
 // sendEvent sends a server-sent event with one line of data.
-func (o *chunkWriter) sendEvent(name string, data func(dst []byte) ([]byte, error)) (err error) {
-	o.buf = append(append(append(o.buf[:0], "event: "...), name...), "\ndata: "...)
-	if o.buf, err = data(o.buf); err != nil {
+func (o *chunkWriter) sendEvent(name string, document any) error {
+	data, err := wire.Encode(document)
+	if err != nil {
 		return err
 	}
-	o.buf = append(o.buf, "\n\n"...)
+	o.buf = fmt.Appendf(o.buf[:0], "event: %s\ndata: %s\n\n", name, data)
 	o.flush()
 	return nil
 }

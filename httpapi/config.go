@@ -20,8 +20,9 @@ type Inbox = inbox.Inbox
 type Config struct {
 	// Log handles the requests. Required.
 	Log Log
-	// Consumers manages the durable consumers. Without it, the API has no paths for them.
+	// Consumers and Meters handle the requests below /consumers and /meters.
 	Consumers Consumers
+	Meters    Meters
 	// Lineage returns the logs that this one continues, from the oldest to the latest, and then
 	// this log itself.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.
@@ -43,10 +44,9 @@ type Config struct {
 	// OnInvalid is called for each event that is rejected while the rest of its request is stored,
 	// such as an invalid line of a stream. It may be nil.
 	OnInvalid func()
-	// OnBackupReport records whether a nightly backup was saved. Without it, the path
-	// /backup/reports doesn't exist.
+	// OnBackupReport records whether a nightly backup was saved.
 	OnBackupReport func(saved bool) error
-	// OnExportReport does the same for an export and the path /export/reports.
+	// OnExportReport does the same for an export.
 	OnExportReport func(name string, saved bool) error
 	// Inboxes receive webhooks at POST /inbox/{name}.
 	Inboxes []Inbox

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -115,14 +114,6 @@ func TestErrorsOfConsumers(t *testing.T) {
 			require.Equal(t, c.status == 503, w.Header().Get("Retry-After") != "")
 		}
 	}
-}
-
-func TestConsumersAreOptional(t *testing.T) {
-	t.Parallel()
-	s := newServer(t, new(fakeLog), func(c *httpapi.Config) { c.Consumers = nil })
-	w := httptest.NewRecorder()
-	s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/consumers", http.NoBody))
-	require.Equal(t, 404, w.Code)
 }
 
 // claimOf sends a claim of the consumer c in the background. The channel receives the response.

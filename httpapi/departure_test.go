@@ -64,7 +64,7 @@ func TestAQueryStopsSoonAfterItsClientHasLeft(t *testing.T) {
 			for _, patience := range []time.Duration{time.Millisecond, 1500 * time.Millisecond} {
 				synctest.Test(t, func(t *testing.T) {
 					log := &endlessLog{fakeScanner: newScanner(numbered(3)...), reviews: reviews}
-					conn := servePipes(t, log.fakeLog, func(c *httpapi.Config) { c.Log = log }).dial()
+					conn := servePipes(t, log.fakeLog, func(c *httpapi.Config) { c.Log, c.Meters = log, log }).dial()
 					send(t, conn, "GET "+target+" HTTP/1.1\r\nHost: x\r\n\r\n")
 					time.Sleep(patience)
 					require.EqualValues(t, 1, log.working.Load(), target)

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -23,51 +22,29 @@ type Eraser interface {
 }
 
 // erasures handles GET /erasures.
-func (s *Server) erasures(w http.ResponseWriter, r *http.Request) error {
-	if _, err := newParams(r); err != nil {
-		return err
-	}
-	return answerWith(s, w, r, s.log.Erasures, wire.AppendErasures)
+func (s *Server) erasures(ctx context.Context, _ *call) (oncelog.Erasures, error) {
+	return s.log.Erasures(ctx)
 }
 
 // erasedPosition handles GET /erasures/position.
-func (s *Server) erasedPosition(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "topic", "event_id")
+func (s *Server) erasedPosition(ctx context.Context, c *call) (position wire.ErasedPosition, _ error) {
+	p, err := newParams(c.Request, "topic", "event_id")
 	if err != nil {
-		return err
+		return position, err
 	}
 	key := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}
 	if key.Topic == "" || key.EventID == "" {
-		return badRequest("the parameters topic and event_id are required")
+		return position, badRequest("the parameters topic and event_id are required")
 	}
-	find := func(ctx context.Context) (uint64, error) { return s.log.ErasedPosition(ctx, key) }
-	encode := func(dst []byte, id uint64) ([]byte, error) { return fmt.Appendf(dst, `{"id":%d}`, id), nil }
-	return answerWith(s, w, r, find, encode)
+	position.ID, err = s.log.ErasedPosition(ctx, key)
+	return position, err
 }
 
 // erase handles POST /erasures.
-func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
-	// Ignoring a parameter such as dry_run would erase events that the sender wanted to keep.
-	if _, err := newParams(r); err != nil {
-		return err
-	}
-	if err := requireContentType(r); err != nil {
-		return err
-	}
-	e, err := readJSON(s, w, r, (*wire.Decoder).Erasure)
-	if err != nil {
-		return err
-	}
-	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
-		erased, err := s.log.Erase(ctx, e, tokenName(r))
-		s.auditIfUnknown(r, err, "events erased", "")
-		if err == nil {
-			s.auditChange(r, "events erased", "",
-				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason,
-				"refused", e.Refused)
-		}
-		return erased, err
-	}, wire.AppendErased)
+func (s *Server) erase(ctx context.Context, c *call, e oncelog.Erasure) (oncelog.Erased, error) {
+	erased, err := s.log.Erase(ctx, e, tokenName(c.Request))
+	c.audit(err == nil, "erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason, "refused", e.Refused)
+	return erased, err
 }
 
 // tokenName returns the name of a request's token, or "" if it has none.

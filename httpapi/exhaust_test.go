@@ -86,7 +86,7 @@ func TestTheLongestAckIsAccepted(t *testing.T) {
 		ack.Events = append(ack.Events, 1e18+i)
 		ack.Failed = append(ack.Failed, wire.Failure{ID: 1e18 + i, Reason: strings.Repeat("\x1b", oncelog.MaxReasonBytes), Retry: &pause, GiveUp: true})
 	}
-	body, err := wire.AppendAck(nil, &ack)
+	body, err := wire.Encode(&ack)
 	require.NoError(t, err)
 	require.Greater(t, len(body), 1_600_000)
 	w := call(t, log, "POST", "/consumers/a/ack", string(body), asJSON)

@@ -32,8 +32,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// noMeters panics at each call that a test doesn't implement.
+type noMeters = httpapi.Meters
+
 // fakeLog is a log in memory. A test can replace its results.
 type fakeLog struct {
+	noMeters
 	apitest.Log
 	mu         sync.Mutex
 	records    []oncelog.Record
@@ -374,7 +378,7 @@ func listen(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) (*httpa
 
 func newServer(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) *httpapi.Server {
 	t.Helper()
-	cfg := httpapi.Config{Log: log, Consumers: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
+	cfg := httpapi.Config{Log: log, Consumers: log, Meters: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
 	for _, f := range change {
 		f(&cfg)
 	}

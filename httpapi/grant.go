@@ -36,8 +36,8 @@ func MayUse(ctx context.Context, topic string) bool {
 	return g == nil || g.MayUse(topic)
 }
 
-// grantedLog is a [Log] that only shows and accepts what the grant in the context allows. All
-// handlers use it, so none can forget to check.
+// grantedLog limits a [Log]'s events and topics to those that the grant in the context allows. Its other methods
+// pass through, so the table of routes decides who reaches them.
 type grantedLog struct{ Log }
 
 // Publish implements [Publisher].

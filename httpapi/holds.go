@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -28,15 +27,6 @@ type Holds interface {
 	FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
 	// HasOpenHolds reports whether any settlement is still to come.
 	HasOpenHolds() bool
-}
-
-// holdRoutes returns the routes for holds.
-func (s *Server) holdRoutes() []route {
-	publish := need{right: access.Publish}
-	return []route{
-		{"/holds", publish, map[string]handler{"POST": s.hold, "DELETE": s.release}},
-		{"/holds/batch", publish, map[string]handler{"POST": s.holdBatch}},
-	}
 }
 
 // hold handles POST /holds.
@@ -128,28 +118,20 @@ func (s *Server) placeHolds(
 
 // release handles DELETE /holds. It doesn't count toward a token's rate, so that a client that is told to
 // slow down can still give back what it holds.
-func (s *Server) release(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "topic", "event_id", "holder")
+func (s *Server) release(ctx context.Context, c *call) (none noContent, _ error) {
+	p, err := newParams(c.Request, "topic", "event_id", "holder")
 	if err != nil {
-		return err
+		return none, err
 	}
 	if n := len(p.values["topic"]); n > 1 {
-		return badRequest("the parameter topic is given %d times", n)
+		return none, badRequest("the parameter topic is given %d times", n)
 	}
 	key := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}
 	holder := p.values.Get("holder")
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](wire.CheckRelease(key, holder)); ok {
 		fault := invalid.Fields[0]
-		return badRequest("the parameter %s %s; a release needs the topic, event_id and holder of its hold",
+		return none, badRequest("the parameter %s %s; a release needs the topic, event_id and holder of its hold",
 			strings.TrimPrefix(fault.Pointer, "/"), fault.Detail)
 	}
-	if g := grantOf(r.Context()); g != nil && !g.MayUse(key.Topic) {
-		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not publish to %q", g.Name, key.Topic)
-	}
-	err = s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.log.Release(ctx, key, holder)) })
-	if err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return none, asUnknown(s.log.Release(ctx, key, holder))
 }

@@ -3,35 +3,29 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // keepKeys handles GET /retention/keys. A publisher can't read the rules, but must know for how long it may retry.
-func (s *Server) keepKeys(w http.ResponseWriter, r *http.Request) error {
-	topic, err := onlyTopic(r)
+func (s *Server) keepKeys(ctx context.Context, c *call) (wire.KeepKeys, error) {
+	topic, err := onlyTopic(c.Request)
 	if err != nil {
-		return err
+		return wire.KeepKeys{}, err
 	}
-	if g := grantOf(r.Context()); g != nil && !g.MayUse(topic) {
-		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not publish to %q", g.Name, topic)
-	}
-	return answerWith(s, w, r, func(ctx context.Context) (time.Duration, error) {
-		return s.log.KeepKeys(ctx, topic)
-	}, wire.AppendKeepKeys)
+	keep, err := s.log.KeepKeys(ctx, topic)
+	return wire.KeepKeys{KeepKeys: keep}, err
 }
 
 // futureDates handles GET /retention/future.
-func (s *Server) futureDates(w http.ResponseWriter, r *http.Request) error {
-	topic, err := onlyTopic(r)
+func (s *Server) futureDates(ctx context.Context, c *call) (wire.FutureDates, error) {
+	topic, err := onlyTopic(c.Request)
 	if err != nil {
-		return err
+		return wire.FutureDates{}, err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (map[string]time.Time, error) {
-		return s.log.FutureDates(ctx, oncelog.TopicPatterns{topic})
-	}, wire.AppendFutureDates)
+	dates, err := s.log.FutureDates(ctx, oncelog.TopicPatterns{topic})
+	return wire.FutureDates{Topics: dates}, err
 }
 
 // onlyTopic returns the topic of a request that has no other parameter.

@@ -21,7 +21,6 @@ type Log interface {
 	Operator
 	Schemas
 	Eraser
-	Meters
 	Holds
 	timekeeper
 	recorder

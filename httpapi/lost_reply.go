@@ -14,7 +14,7 @@ func (s *Server) loseNextReply(w http.ResponseWriter, r *http.Request) error {
 	if !s.cfg.MayLoseReplies {
 		return fmt.Errorf(`%w: only a node from "oncelog serve --temporary" can lose a reply`, oncelog.ErrNotFound)
 	}
-	if err := requireContentType(r); err != nil {
+	if err := needsContentType(w, r); err != nil {
 		return err
 	}
 	// Ignoring a topic in the URL would lose the wrong reply.
@@ -22,17 +22,17 @@ func (s *Server) loseNextReply(w http.ResponseWriter, r *http.Request) error {
 		return badRequest(`name the topic in the body, as in {"topic": "usage"}`)
 	}
 	r.Header.Del("Accept") // any type will do, because the response has no body
-	topic, err := readJSON(s, w, r, optional((*wire.Decoder).LostReply))
+	loss, err := readJSON(s, w, r, wire.DecodeRequest[wire.LostReply])
 	if err != nil {
 		return err
 	}
-	s.losses.Add(topic)
+	s.losses.Add(loss.Topic)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
 // serveOrLose is serveRoute for a test's node. It loses a reply if the test has asked for that.
-func (s *Server) serveOrLose(w http.ResponseWriter, r *http.Request, rt *route) {
-	serve := func(w http.ResponseWriter, r *http.Request) { s.serveRoute(w, r, rt) }
+func (s *Server) serveOrLose(w http.ResponseWriter, r *http.Request, e *endpoint) {
+	serve := func(w http.ResponseWriter, r *http.Request) { s.serveRoute(w, r, e) }
 	s.losses.Serve(w, r, http.HandlerFunc(serve), lostreply.Rules{AgentPrefix: "oncelog-", IsShared: true})
 }

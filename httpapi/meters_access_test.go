@@ -72,7 +72,7 @@ func (fixedMeters) Forget(context.Context, oncelog.Forgetting, string) (oncelog.
 	return oncelog.Forgotten{}, nil
 }
 
-func (fixedMeters) ApplyMeterChange(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
+func (fixedMeters) ChangeMeter(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
 	original := oncelog.MeterRevision{Topics: c.Topics}
 	changed := oncelog.MeterRevision{Topics: c.Topics, Where: c.Where, After: 7}
 	m := oncelog.Meter{Name: name, Topics: c.Topics, Where: c.Where}

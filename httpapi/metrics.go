@@ -117,10 +117,10 @@ func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // count counts a request after its response. Paths without a route are counted together, because
 // clients can make up any number of them.
-func (s *Server) count(rt *route, status int) {
+func (s *Server) count(e *endpoint, status int) {
 	path := "other"
-	if rt != nil {
-		path = rt.path
+	if e != nil {
+		path = e.path
 	}
 	s.requests.WithLabelValues(path, strconv.Itoa(status)).Inc()
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,12 +24,12 @@ type recorder interface {
 	Audit(ctx context.Context) (oncelog.Audit, error)
 }
 
-// isPublication reports whether a request publishes events or places holds. rt is nil if the path has no route.
-func isPublication(r *http.Request, rt *route) bool {
-	if rt != nil && strings.HasPrefix(rt.path, refundsPath) {
+// isPublication reports whether a request publishes events or places holds. e is nil if the path has no route.
+func isPublication(r *http.Request, e *endpoint) bool {
+	if e != nil && strings.HasPrefix(e.path, refundsPath) {
 		return false // A rejected refund loses no event, and dry runs are rejected all the time.
 	}
-	return isStrayShipment(r) || rt != nil && isWrite(r) && (rt.needs.right == access.Publish || rt.needs.signature)
+	return isStrayShipment(r) || e != nil && isWrite(r) && (slices.Contains(e.needs.rights, access.Publish) || e.needs.signature)
 }
 
 // noteFailure lists the error of a publication, if it's a rejection.

@@ -48,10 +48,10 @@ func TestOpenAPIDocumentIsValid(t *testing.T) {
 func TestOpenAPIDocumentHasTheStream(t *testing.T) {
 	t.Parallel()
 	f := testFrame()
-	text, err := wire.AppendFrame(nil, &f)
+	text, err := wire.Encode(&f)
 	require.NoError(t, err)
 	require.NoError(t, openAPI().get("components", "schemas", "Frame").compile(t).Validate(parseJSON(t, string(text))))
-	text, err = wire.AppendHistory(nil, &oncelog.History{Samples: []oncelog.Sample{f.Sample}, Changes: f.Changes})
+	text, err = wire.Encode(&oncelog.History{Samples: []oncelog.Sample{f.Sample}, Changes: f.Changes})
 	require.NoError(t, err)
 	require.NoError(t, openAPI().get("components", "schemas", "History").compile(t).Validate(parseJSON(t, string(text))))
 }

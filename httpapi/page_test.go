@@ -126,7 +126,7 @@ func testPageShowsConsumers(t *testing.T, browser *browsertest.Page) {
 	require.Equal(t, "order|2\nbrief|0 kept of 3", page.Value(browsertest.Rows("#topics a")), "retention has kept nothing of a topic")
 	require.Equal(t, "Open mailer", page.Value(browsertest.Text("#advice a")), "the health leads to a blocked consumer")
 	page.Screenshot("consumers")
-	frame, err := wire.AppendFrame(nil, new(testFrame()))
+	frame, err := wire.Encode(new(testFrame()))
 	require.NoError(t, err)
 	require.Equal(t, "true", page.Value(`((await import('./ui/cluster.js')).showFrame({ ...`+string(frame)+`, consumers: undefined }),
 		document.getElementById('consumers-part').hidden)`))

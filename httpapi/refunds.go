@@ -16,63 +16,54 @@ import (
 
 const refundsPath = "/refunds"
 
+// checkRefunds comes before the body of both requests for refunds.
+func (s *Server) checkRefunds(w http.ResponseWriter, r *http.Request) error {
+	s.markLeader(w)
+	return cmp.Or(noParameters(w, r), needsContentType(w, r))
+}
+
 // refund handles POST /refunds.
-func (s *Server) refund(w http.ResponseWriter, r *http.Request) error {
-	refund, err := readRefunds(s, w, r, (*wire.Decoder).Refund)
+func (s *Server) refund(ctx context.Context, c *call, refund oncelog.Refund) (encoded, error) {
+	results, err := s.makeRefunds(ctx, c, oncelog.RefundBatch{Keys: []oncelog.Key{refund.Key}, To: refund.To, DryRun: refund.DryRun})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (oncelog.RefundReceipt, error) {
-		results, err := s.makeRefunds(ctx, r, oncelog.RefundBatch{Keys: []oncelog.Key{refund.Key}, To: refund.To, DryRun: refund.DryRun})
-		if err != nil {
-			return oncelog.RefundReceipt{}, err
-		}
-		return results[0].Receipt, results[0].Err
-	}, wire.AppendRefundReceipt)
+	if results[0].Err != nil {
+		return nil, results[0].Err
+	}
+	return wire.AppendRefundReceipt(nil, results[0].Receipt)
 }
 
 // refundBatch handles POST /refunds/batch.
-func (s *Server) refundBatch(w http.ResponseWriter, r *http.Request) error {
-	batch, err := readRefunds(s, w, r, (*wire.Decoder).RefundBatch)
-	if err != nil {
-		return err
-	}
+func (s *Server) refundBatch(ctx context.Context, c *call, batch oncelog.RefundBatch) (encoded, error) {
 	// A batch would put the token into debt, and the programs that share it would wait until that is paid off.
-	if g := grantOf(r.Context()); g != nil && g.Rate > 0 && !batch.DryRun && len(batch.Keys) > 1 {
-		return fmt.Errorf("%w: the token %q has a rate, so send each refund to POST /refunds", oncelog.ErrTooLarge, g.Name)
+	if g := grantOf(ctx); g != nil && g.Rate > 0 && !batch.DryRun && len(batch.Keys) > 1 {
+		return nil, fmt.Errorf("%w: the token %q has a rate, so send each refund to POST /refunds", oncelog.ErrTooLarge, g.Name)
 	}
-	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.RefundResult, error) {
-		return s.makeRefunds(ctx, r, batch)
-	}, wire.AppendRefundResults)
+	results, err := s.makeRefunds(ctx, c, batch)
+	if err != nil {
+		return nil, err
+	}
+	return wire.AppendRefundResults(nil, results)
 }
 
-func readRefunds[T any](s *Server, w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) (T, error)) (none T, _ error) {
-	s.markLeader(w)
-	// Ignoring a parameter such as dry_run would move money.
-	if _, err := newParams(r); err != nil {
-		return none, err
-	}
-	if err := requireContentType(r); err != nil {
-		return none, err
-	}
-	return readJSON(s, w, r, decode)
-}
-
-func (s *Server) makeRefunds(ctx context.Context, r *http.Request, b oncelog.RefundBatch) (results []oncelog.RefundResult, err error) {
+func (s *Server) makeRefunds(ctx context.Context, c *call, b oncelog.RefundBatch) (results []oncelog.RefundResult, err error) {
+	c.subject = b.Keys[0].Topic
 	g, to := grantOf(ctx), cmp.Or(b.To, oncelog.DefaultRefundTopic)
 	for _, key := range b.Keys {
 		// This comes before any lookup, so that the response doesn't show whether the event exists.
 		if g != nil && (!g.May(access.Read) || !g.MayUse(key.Topic) || !g.MayUse(to)) {
-			return nil, forbiddenRefund(r, key.Topic, to)
+			return nil, forbiddenRefund(c.Request, key.Topic, to)
 		}
 	}
 	mayReadMeter := func(m *oncelog.Meter) error {
-		if mayRead(r, m) != nil {
-			return forbiddenRefund(r, b.Keys[0].Topic, to)
+		if mayRead(ctx, m) != nil {
+			return forbiddenRefund(c.Request, b.Keys[0].Topic, to)
 		}
 		return nil
 	}
 	if b.DryRun {
+		c.actions = nil
 		return s.log.RefundAs(ctx, b, mayReadMeter)
 	}
 	events := slices.Repeat([]oncelog.Event{{Topic: to}}, len(b.Keys))
@@ -81,8 +72,7 @@ func (s *Server) makeRefunds(ctx context.Context, r *http.Request, b oncelog.Ref
 		results, err = s.log.RefundAs(ctx, b, mayReadMeter)
 		return asUnknown(err)
 	})
-	s.auditIfUnknown(r, err, "event refunded", b.Keys[0].Topic)
-	audit := s.audit(r)
+	audit := s.audit(c.Request)
 	for i, result := range results {
 		if result.Receipt.Status == oncelog.Stored {
 			// A refund has the original's source, so only this line shows who made it. It's too frequent for auditChange.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"math"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -12,63 +11,47 @@ import (
 )
 
 // retention handles GET /retention.
-func (s *Server) retention(w http.ResponseWriter, r *http.Request) error {
-	return answerWith(s, w, r, s.log.Retention, wire.AppendRules)
+func (s *Server) retention(ctx context.Context, _ *call) ([]oncelog.RetentionRule, error) {
+	return s.log.Retention(ctx)
 }
 
 // retentionCutoff handles GET /retention/cutoff.
-func (s *Server) retentionCutoff(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "max_age_seconds")
+func (s *Server) retentionCutoff(ctx context.Context, c *call) (cutoff wire.Cutoff, _ error) {
+	p, err := newParams(c.Request, "max_age_seconds")
 	if err != nil {
-		return err
+		return cutoff, err
 	}
 	value, _ := p.value("max_age_seconds")
 	seconds, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || seconds < 1 || seconds > int64(math.MaxInt64/time.Second) {
-		return badRequest("max_age_seconds must be a positive number of seconds, such as 86400, not %q", value)
+		return cutoff, badRequest("max_age_seconds must be a positive number of seconds, such as 86400, not %q", value)
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (uint64, error) {
-		return s.log.RetentionCutoff(ctx, time.Duration(seconds)*time.Second)
-	}, wire.AppendCutoff)
+	cutoff.FirstID, err = s.log.RetentionCutoff(ctx, time.Duration(seconds)*time.Second)
+	return cutoff, err
 }
 
 // setRetention handles PUT /retention.
-func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
-	rule, err := readJSON(s, w, r, (*wire.Decoder).Rule)
-	if err != nil {
-		return err
-	}
-	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.RetentionRule, error) {
-		err := s.log.SetRetention(ctx, rule)
-		s.auditIfUnknown(r, err, "retention set", rule.Topic)
-		if err == nil {
-			s.auditChange(r, "retention set", rule.Topic,
-				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
-				"forever", rule.Forever, "keep_keys", rule.KeepKeys)
-		}
-		return &rule, err
-	}, wire.AppendRule)
+func (s *Server) setRetention(ctx context.Context, c *call, rule oncelog.RetentionRule) (oncelog.RetentionRule, error) {
+	c.subject = rule.Topic
+	err := s.log.SetRetention(ctx, rule)
+	c.audit(err == nil, "topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
+		"forever", rule.Forever, "keep_keys", rule.KeepKeys)
+	return rule, err
 }
 
 // removeRetention handles DELETE /retention.
-func (s *Server) removeRetention(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "topic")
+func (s *Server) removeRetention(ctx context.Context, c *call) (none noContent, _ error) {
+	p, err := newParams(c.Request, "topic")
 	if err != nil {
-		return err
+		return none, err
 	}
-	topic := ""
-	if err := p.name("topic", &topic); err != nil {
-		return err
+	if err := p.name("topic", &c.subject); err != nil {
+		return none, err
 	}
 	if len(p.values["topic"]) > 1 {
-		return badRequest("one rule is removed at a time: give one topic")
+		return none, badRequest("one rule is removed at a time: give one topic")
 	}
-	err = s.withTimeout(r, func(ctx context.Context) error { return s.log.RemoveRetention(ctx, topic) })
-	s.auditIfUnknown(r, err, "retention removed", topic)
-	if err != nil {
-		return err
-	}
-	s.auditChange(r, "retention removed", topic, "topic", topic)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	err = asUnavailable(s.log.RemoveRetention(ctx, c.subject))
+	c.audit(err == nil, "topic", c.subject)
+	return none, err
 }

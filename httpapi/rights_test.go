@@ -70,6 +70,28 @@ func TestEachRouteNeedsItsRight(t *testing.T) {
 	}
 }
 
+// A path's first route decides who learns its methods.
+func TestOptionsNeedsTheRightOfItsPath(t *testing.T) {
+	t.Parallel()
+	node := new(stub)
+	h := node.handler(t)
+	tried := make(map[string]bool)
+	for _, s := range samples {
+		_, target, _ := s.parts()
+		path, _, _ := strings.Cut(target, "?")
+		if tried[path] {
+			continue
+		}
+		tried[path] = true
+		for _, right := range access.Rights {
+			// Only the refund itself also needs the right to read.
+			isAllowed := s.allows([]access.Right{right}) || s.enough == "publish+read" && right == access.Publish
+			w := respond(t, h, node.token(t, "*", right), http.MethodOptions, target, "")
+			require.Equal(t, isAllowed, w.Code == http.StatusNoContent, "%s with %s: %d", path, right, w.Code)
+		}
+	}
+}
+
 func TestEachRouteKeepsATokenToItsTopics(t *testing.T) {
 	t.Parallel()
 	node := new(stub)

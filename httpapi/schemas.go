@@ -31,17 +31,16 @@ type Schemas interface {
 const mediaSchema = "application/schema+json"
 
 // schemas handles GET /schemas, which returns one schema or the list of all.
-func (s *Server) schemas(w http.ResponseWriter, r *http.Request) error {
-	if r.URL.RawQuery == "" {
-		return answerWith(s, w, r, s.log.Schemas, wire.AppendSchemas)
+func (s *Server) schemas(ctx context.Context, c *call) (any, error) {
+	if c.URL.RawQuery == "" {
+		return s.log.Schemas(ctx)
 	}
-	topic, err := schemaTopic(r)
+	topic, err := schemaTopic(c.Request)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	find := func(ctx context.Context) (oncelog.Schema, error) { return s.log.Schema(ctx, topic) }
-	return answerWith(s, w, r, find,
-		func(dst []byte, found oncelog.Schema) ([]byte, error) { return append(dst, found.Document...), nil })
+	found, err := s.log.Schema(ctx, topic)
+	return encoded(found.Document), err
 }
 
 // setSchema handles PUT /schemas.
@@ -62,15 +61,15 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
+	return respond(s, w, r, func(ctx context.Context, c *call) (wire.SchemaChange, error) {
+		c.subject = topic
 		pending, err := s.log.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
-		s.auditIfUnknown(r, err, "schema set", topic)
 		if err != nil {
-			return nil, err
+			return wire.SchemaChange{}, err
 		}
-		s.auditChange(r, "schema set", topic, "topic", topic, "bytes", len(document), "pending", pending)
-		return &wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.log.SchemaWarnings(document)}, nil
-	}, wire.AppendSchemaChange)
+		c.audit(true, "topic", topic, "bytes", len(document), "pending", pending)
+		return wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.log.SchemaWarnings(document)}, nil
+	})
 }
 
 // decodeSchema returns the schema in a body, in UTF-8. People upload the file as their editor saved it.
@@ -91,19 +90,15 @@ func invalidSchema(detail string) error {
 }
 
 // removeSchema handles DELETE /schemas.
-func (s *Server) removeSchema(w http.ResponseWriter, r *http.Request) error {
-	topic, err := schemaTopic(r)
+func (s *Server) removeSchema(ctx context.Context, c *call) (wire.SchemaChange, error) {
+	topic, err := schemaTopic(c.Request)
 	if err != nil {
-		return err
+		return wire.SchemaChange{}, err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
-		pending, err := s.log.RemoveSchema(ctx, topic)
-		s.auditIfUnknown(r, err, "schema removed", topic)
-		if err == nil {
-			s.auditChange(r, "schema removed", topic, "topic", topic, "pending", pending)
-		}
-		return &wire.SchemaChange{Topic: topic, Pending: pending}, err
-	}, wire.AppendSchemaChange)
+	c.subject = topic
+	pending, err := s.log.RemoveSchema(ctx, topic)
+	c.audit(err == nil, "topic", topic, "pending", pending)
+	return wire.SchemaChange{Topic: topic, Pending: pending}, err
 }
 
 // schemaTopic returns the topic or the prefix that a request names.

@@ -26,8 +26,11 @@ type Server struct {
 	cfg  Config
 	http *http.Server
 	mux  http.ServeMux
-	// log is cfg.Log, limited to the grant of each request. Handlers must not use cfg.Log.
-	log grantedLog
+	// endpoints has the table of routes by their paths.
+	endpoints map[string]*endpoint
+	// log and meters are limited to the grant of each request. Handlers must not use cfg.Log or cfg.Meters.
+	log    grantedLog
+	meters grantedMeters
 	// memory limits all request bodies, and windows the part of it that zstd decoders use.
 	memory, windows *semaphore.Weighted
 	// smallBodies is a reserve for small requests with events, in case large uploads have used up memory.
@@ -52,7 +55,7 @@ type Server struct {
 	// watchers limits the streams of GET /cluster, and backups the backups that are sent at the
 	// same time. waitingReaders limits the live streams of events together with the requests that
 	// wait for an event, to half of the connections.
-	watchers, backups, waitingReaders room
+	watchers, backups, waitingReaders seats
 	// origins and names are used by guard.
 	origins http.CrossOriginProtection
 	names   []string
@@ -84,7 +87,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, log: grantedLog{cfg.Log},
+		cfg: cfg, log: grantedLog{cfg.Log}, meters: grantedMeters{cfg.Meters},
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
 		smallBodies: semaphore.NewWeighted(cfg.MaxBufferedBytes / 64),
 		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
@@ -96,8 +99,8 @@ func New(cfg Config) (*Server, error) {
 			// This can't be a part of memory, because many uploads use all of that to read ahead.
 			MemoryBytes: cfg.MaxBufferedBytes / 2,
 		}),
-		backups: make(room, 1), watchers: make(room, maxWatchers),
-		waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
+		backups: make(seats, 1), watchers: make(seats, maxWatchers),
+		waitingReaders: make(seats, max(cfg.MaxConnections/2, 1)),
 	}
 	for i := range cfg.Inboxes {
 		s.inboxes[cfg.Inboxes[i].Name] = &cfg.Inboxes[i]
@@ -111,15 +114,16 @@ func New(cfg Config) (*Server, error) {
 	if cfg.MayLoseReplies {
 		serve = s.serveOrLose
 	}
-	for _, rt := range s.newRoutes() {
-		pattern := rt.path
+	s.endpoints = endpointsOf(s.routes())
+	for path, e := range s.endpoints {
+		pattern := path
 		if pattern == "/" {
 			pattern = "/{$}" // else it would match all paths
 		}
-		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { serve(w, r, &rt) })
+		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { serve(w, r, e) })
 		// Prometheus can't tell how much a metric has grown if it didn't exist before.
-		s.requests.WithLabelValues(rt.path, "200")
-		s.requests.WithLabelValues(rt.path, "401")
+		s.requests.WithLabelValues(path, "200")
+		s.requests.WithLabelValues(path, "401")
 	}
 	for _, name := range append([]string{"localhost", cfg.Addr}, cfg.Names...) {
 		s.names = append(s.names, hostOf(name))
@@ -171,20 +175,20 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// room limits how many requests do something at the same time.
-type room chan struct{}
+// seats limits how many requests do something at the same time.
+type seats chan struct{}
 
-// enter returns false if the room is full. After true, the request must call leave when it is done.
-func (r room) enter() bool {
+// enter returns false if all seats are taken. After true, the request must call leave when it is done.
+func (s seats) enter() bool {
 	select {
-	case r <- struct{}{}:
+	case s <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (r room) leave() { <-r }
+func (s seats) leave() { <-s }
 
 // requestBuffer holds the memory for reading and decoding a request.
 type requestBuffer struct {

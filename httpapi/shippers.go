@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/internal/bulk"
 	"github.com/oncelog/oncelog/httpapi/internal/otlp"
 	"github.com/oncelog/oncelog/httpapi/internal/shipment"
@@ -34,22 +33,6 @@ const (
 	protocolOTLP protocol = iota + 1
 	protocolElasticsearch
 )
-
-// shipperRoutes returns the routes for log shippers.
-func (s *Server) shipperRoutes() []route {
-	type methods = map[string]handler
-	elastic := need{right: access.Publish, protocol: protocolElasticsearch}
-	return []route{
-		{"/v1/logs", need{right: access.Publish, protocol: protocolOTLP}, methods{"POST": s.exportLogs}},
-		{"/_bulk", elastic, methods{"POST": s.bulk, "PUT": s.bulk}},
-		{"/elasticsearch/_bulk", elastic, methods{"POST": s.bulk, "PUT": s.bulk}},
-		{"/elasticsearch/{index}/_bulk", elastic, methods{"POST": s.bulk, "PUT": s.bulk}},
-		{"/elasticsearch", elastic, methods{"GET": s.elasticsearch}},
-		{"/elasticsearch/{api...}", elastic, methods{
-			"GET": s.elasticsearch, "POST": s.elasticsearch, "PUT": s.elasticsearch,
-		}},
-	}
-}
 
 const mediaProtobuf = "application/x-protobuf"
 

@@ -43,7 +43,7 @@ func (s *Server) newBalanceRead(r *http.Request, what string, own ...string) (*b
 	}
 	// The read itself has no time limit, so without a majority it could wait forever.
 	err = s.withTimeout(r, func(ctx context.Context) error {
-		_, err := s.log.Meter(ctx, name, c)
+		_, err := s.meters.Meter(ctx, name, c)
 		return err
 	})
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *Server) meterStatement(w http.ResponseWriter, r *http.Request) error {
 	var by []string
 	plan := func(m *oncelog.Meter, _ *time.Location) (oncelog.StatementQuery, error) {
 		by = m.By
-		return q, mayRead(r, m)
+		return q, nil
 	}
 	const late = "the statement wasn't ready within the Request-Timeout of %v; allow more time, or select groups with where"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
@@ -81,7 +81,7 @@ func (s *Server) meterStatement(w http.ResponseWriter, r *http.Request) error {
 			})
 			return nil
 		}
-		return s.log.ReadStatement(ctx, read.meter, read.consistency, plan, use)
+		return s.meters.ReadStatement(ctx, read.meter, read.consistency, plan, use)
 	})
 }
 
@@ -117,10 +117,10 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	plan := func(m *oncelog.Meter, _ *time.Location) (oncelog.HistoryQuery, error) { return q, mayRead(r, m) }
+	plan := func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error) { return q, nil }
 	const late = "the history wasn't ready within the Request-Timeout of %v; allow more time, or index the meter's field"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
-		return s.log.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
+		return s.meters.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
 			scanned()
 			s.writeReport(w, r, read.format, h.Log, func(out io.Writer) error {
 				if read.format.media == mediaCSV {

@@ -61,7 +61,7 @@ func (s *stub) handler(t *testing.T) http.Handler {
 		return a
 	}
 	server, err := httpapi.New(httpapi.Config{
-		Log: s, Consumers: s, TestClock: stubClock{s}, MayLoseReplies: true, Node: "n1",
+		Log: s, Consumers: s, Meters: s, TestClock: stubClock{s}, MayLoseReplies: true, Node: "n1",
 		Logger:         slog.New(slog.DiscardHandler),
 		Audit:          slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 		OnBackupReport: func(saved bool) error { return s.call("OnBackupReport", saved) },
@@ -415,21 +415,17 @@ func (s *stub) Meter(_ context.Context, name string, c oncelog.Consistency) (onc
 	return result[oncelog.MeterStatus](s, "Meter", name, c)
 }
 
-func (s *stub) ApplyMeterChange(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
+func (s *stub) ChangeMeter(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterStatus, bool, error) {
 	status, err := s.changedMeter("ChangeMeter", name, c)
 	return status, !s.isBlank, err
 }
 
-func (s *stub) SetMeterKeep(_ context.Context, name, keep string) (oncelog.MeterStatus, error) {
+func (s *stub) SetKeep(_ context.Context, name, keep string) (oncelog.MeterStatus, error) {
 	return s.changedMeter("SetKeep", name, keep)
 }
 
-func (s *stub) SetThresholds(_ context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return s.changedMeter("SetThresholds", name, t, false)
-}
-
-func (s *stub) SetThresholdsWithNewRules(_ context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return s.changedMeter("SetThresholds", name, t, true)
+func (s *stub) SetThresholds(_ context.Context, name string, t oncelog.Thresholds, newRules bool) (oncelog.MeterStatus, error) {
+	return s.changedMeter("SetThresholds", name, t, newRules)
 }
 
 func (s *stub) RemoveThresholds(_ context.Context, name string) error {
@@ -525,6 +521,7 @@ func (s *stub) Claim(_ context.Context, name string, r wire.ClaimRequest) (wire.
 }
 
 func (s *stub) Ack(_ context.Context, name string, a wire.Ack) (wire.Acked, error) {
+	a.Failed, a.Keep = append([]wire.Failure(nil), a.Failed...), append([]int(nil), a.Keep...) // Empty means the same as nil.
 	return result[wire.Acked](s, "Ack", name, a)
 }
 

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -30,9 +29,7 @@ func (s *Server) showClock(w http.ResponseWriter, r *http.Request) error {
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return err
 	}
-	return answer(s, w, http.StatusOK, s.cfg.TestClock.Now(), func(_ []byte, now time.Time) ([]byte, error) {
-		return json.Marshal(map[string]time.Time{"now": now.Truncate(time.Millisecond)})
-	})
+	return s.writeResult(w, http.StatusOK, map[string]time.Time{"now": s.cfg.TestClock.Now().Truncate(time.Millisecond)})
 }
 
 // advanceClock handles POST /test/clock. It has no timeout, because each step of an advance has one.
@@ -40,7 +37,7 @@ func (s *Server) advanceClock(w http.ResponseWriter, r *http.Request) error {
 	if s.cfg.TestClock == nil {
 		return errNoTestClock
 	}
-	if err := requireContentType(r); err != nil {
+	if err := needsContentType(w, r); err != nil {
 		return err
 	}
 	a, err := readJSON(s, w, r, func(d *wire.Decoder, text []byte) (wire.Advance, error) {

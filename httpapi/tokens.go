@@ -41,39 +41,28 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	created := wire.NewToken{ID: access.FormatID(id), Text: text}
-	err = s.withTimeout(r, func(ctx context.Context) (err error) {
-		created.Pending, err = s.cfg.Access.Tokens.Put(ctx, id, value)
-		s.auditIfUnknown(r, err, "token created", created.ID)
-		return err
+	return respond(s, w, r, func(ctx context.Context, c *call) (wire.NewToken, error) {
+		c.subject, c.status = access.FormatID(id), http.StatusCreated
+		pending, err := s.cfg.Access.Tokens.Put(ctx, id, value)
+		c.audit(err == nil, "token", c.subject, "name", settings.Name, "can", settings.Can, "topics", settings.Topics,
+			"expires", settings.Expires)
+		return wire.NewToken{ID: c.subject, Text: text, Pending: pending}, err
 	})
-	if err != nil {
-		return err
-	}
-	s.auditChange(r, "token created", created.ID, "token", created.ID, "name", settings.Name,
-		"can", settings.Can, "topics", settings.Topics, "expires", settings.Expires)
-	return answer(s, w, http.StatusCreated, &created, wire.AppendNewToken)
 }
 
 // listTokens handles GET /tokens.
-func (s *Server) listTokens(w http.ResponseWriter, r *http.Request) error {
-	return answerWith(s, w, r, s.cfg.Access.Tokens.All, wire.AppendTokens)
+func (s *Server) listTokens(ctx context.Context, _ *call) ([]access.Token, error) {
+	return s.cfg.Access.Tokens.All(ctx)
 }
 
 // revokeToken handles DELETE /tokens/{id}.
-func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
-	revoked := wire.RevokedToken{ID: r.PathValue("id"), Pending: []string{}}
-	id, ok := access.ParseID(revoked.ID)
+func (s *Server) revokeToken(ctx context.Context, c *call) (wire.RevokedToken, error) {
+	c.subject = c.PathValue("id")
+	id, ok := access.ParseID(c.subject)
 	if !ok {
-		return fmt.Errorf("%w: %q isn't the id of a token", oncelog.ErrNotFound, revoked.ID)
+		return wire.RevokedToken{}, fmt.Errorf("%w: %q isn't the id of a token", oncelog.ErrNotFound, c.subject)
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (*wire.RevokedToken, error) {
-		pending, err := s.cfg.Access.Tokens.Remove(ctx, id)
-		s.auditIfUnknown(r, err, "token revoked", revoked.ID)
-		revoked.Pending = append(revoked.Pending, pending...)
-		if err == nil {
-			s.auditChange(r, "token revoked", revoked.ID, "token", revoked.ID, "pending", revoked.Pending)
-		}
-		return &revoked, err
-	}, wire.AppendRevokedToken)
+	pending, err := s.cfg.Access.Tokens.Remove(ctx, id)
+	c.audit(err == nil, "token", c.subject, "pending", append([]string{}, pending...))
+	return wire.RevokedToken{ID: c.subject, Pending: pending}, err
 }

@@ -27,6 +27,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 	}
 	return httpapi.New(httpapi.Config{
 		Log:            n.service(),
+		Meters:         n.meters,
 		Consumers:      n.consumers,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,

@@ -54,7 +54,7 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 	// The call waits for all members, which can take longer than the building.
 	running.Go(func() {
 		for load.Err() == nil { // under this load, a call can time out
-			if _, _, err := b.service().CreateMeter(load, berlinWallet("rebuilt", new(uint64(0)))); err == nil {
+			if _, _, err := b.meters.CreateMeter(load, berlinWallet("rebuilt", new(uint64(0)))); err == nil {
 				return
 			}
 		}
@@ -81,7 +81,7 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 		seen = b.group.Store.Meters()[1]
 	}
 	testenv.Eventually(t, func() bool {
-		status, err := b.service().Meter(t.Context(), "rebuilt", oncelog.Stale)
+		status, err := b.meters.Meter(t.Context(), "rebuilt", oncelog.Stale)
 		return err == nil && status.Ready && b.group.Store.LastID() > status.Earlier
 	}, stepTimeout, 10*time.Millisecond, "the live balance counts new events")
 	stop()

@@ -17,7 +17,7 @@ func TestWhichDefinitionsMatchABalance(t *testing.T) {
 	eraseAndPurge(t, b.Node, oncelog.Erasure{IDs: []uint64{3}})
 	b.create("second", new(uint64(1)))
 	require.Equal(t, "50", b.statement("second", "").Rows[0].ClosingCredit)
-	status, err := b.service().Meter(t.Context(), "second", oncelog.Linearizable)
+	status, err := b.meters.Meter(t.Context(), "second", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, []uint64{1, 1}, []uint64{status.CountsAfter, status.Erased})
 	for i, c := range []struct {
@@ -33,7 +33,7 @@ func TestWhichDefinitionsMatchABalance(t *testing.T) {
 		{berlinWallet("third", new(uint64(4))), oncelog.ErrInvalid},
 		{oncelog.Meter{Name: "plain", Topics: []string{"usage"}, After: new(uint64(0))}, oncelog.ErrInvalid},
 	} {
-		_, created, err := b.service().CreateMeter(t.Context(), c.meter)
+		_, created, err := b.meters.CreateMeter(t.Context(), c.meter)
 		require.ErrorIs(t, err, c.want, "case %d", i)
 		require.False(t, created)
 	}
@@ -45,7 +45,7 @@ func TestASecondBalanceDoesNotBlockTheFirstOnesGrants(t *testing.T) {
 	b.book(grantEvent("march", 20, march))
 	b.create("a-successor", new(uint64(1)))
 	b.book(grantEvent("only the first balance has this allowance", -20, march))
-	status, err := b.service().Meter(t.Context(), "a-successor", oncelog.Linearizable)
+	status, err := b.meters.Meter(t.Context(), "a-successor", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Len(t, status.Skipped, 1)
 }
@@ -62,7 +62,7 @@ func TestABalanceIsNotBuiltFromAPartOfItsEvents(t *testing.T) {
 	require.NoError(t, err)
 	_, err = b.asCluster().Propose(t.Context(), raftfsm.NewCreateMeter(definition))
 	require.NoError(t, err)
-	_, _, creating := b.service().CreateMeter(t.Context(), berlinWallet("second", new(uint64(0))))
+	_, _, creating := b.meters.CreateMeter(t.Context(), berlinWallet("second", new(uint64(0))))
 	_, reading := b.local().MeterTotals(t.Context(), "second", oncelog.MeterQuery{}, oncelog.Linearizable)
 	limited := usageEvent("1", "acme", 1, "")
 	limited.Limits = oncelog.Limits{"second": "0"}

@@ -195,7 +195,7 @@ func TestABalanceOutlivesItsEventsAndItsCluster(t *testing.T) {
 // useBalance adds credit, an archived allowance and a current one to a fixture.
 func useBalance(t *testing.T, n *Node, name string) {
 	t.Helper()
-	_, _, err := n.service().CreateMeter(t.Context(), walletMeter)
+	_, _, err := n.meters.CreateMeter(t.Context(), walletMeter)
 	require.NoError(t, err)
 	_, err = n.service().PublishBatch(t.Context(), []oncelog.Event{
 		grantEvent(name+" 1", 15, march), grantEvent(name+" 2", 50, forever), grantEvent(name+" 3", 1, `"expires":"9999-01-01T00:00:00Z"`),

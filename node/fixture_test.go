@@ -70,7 +70,7 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Tokens, err = n.tokens.All(t.Context())
 	require.NoError(t, err)
 	f.Records, f.ByTime = checksumOf(t, n, oncelog.ByID), checksumOf(t, n, oncelog.ByTime)
-	f.Meters, err = n.service().Meters(t.Context(), oncelog.Linearizable)
+	f.Meters, err = n.meters.Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	for i, m := range f.Meters {
 		totals, err := n.local().MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true}, oncelog.Linearizable)
@@ -301,7 +301,7 @@ func useMeters(t *testing.T, n *Node) {
 		}},
 		{Name: "removed", Topics: []string{"*"}},
 	} {
-		_, _, err := n.service().CreateMeter(t.Context(), m)
+		_, _, err := n.meters.CreateMeter(t.Context(), m)
 		require.NoError(t, err)
 		awaitMeter(t, n, m.Name)
 	}
@@ -314,7 +314,7 @@ func useMeters(t *testing.T, n *Node) {
 	useHolds(t, n, "in the store")
 	useBalance(t, n, "in the store")
 	useExpiry(t, n)
-	require.NoError(t, n.service().RemoveMeter(t.Context(), "removed"))
+	require.NoError(t, n.meters.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
 }
 
@@ -352,7 +352,7 @@ func useEras(a ager) {
 
 func useThresholds(t *testing.T, n *Node, meter string, thresholds oncelog.Thresholds) {
 	t.Helper()
-	_, err := n.service().SetThresholds(t.Context(), meter, thresholds)
+	_, err := n.meters.SetThresholds(t.Context(), meter, thresholds, false)
 	require.NoError(t, err)
 }
 
@@ -420,7 +420,7 @@ func useExpiry(t *testing.T, n *Node) {
 	t.Helper()
 	m, now := rateMeter, n.config.Clock()
 	m.Topics, m.Window, m.Keep = []string{"rated"}, "2h", "2d"
-	_, _, err := n.service().CreateMeter(t.Context(), m)
+	_, _, err := n.meters.CreateMeter(t.Context(), m)
 	require.NoError(t, err)
 	for _, age := range []time.Duration{0, 24 * time.Hour, 72 * time.Hour} {
 		e := usageAt(now.Add(-age), age.String(), "acme", 1)
@@ -429,6 +429,6 @@ func useExpiry(t *testing.T, n *Node) {
 		require.NoError(t, err)
 	}
 	shortenKeep(t, n, 1)
-	_, err = n.service().SetMeterKeep(t.Context(), m.Name, oncelog.KeepForever)
+	_, err = n.meters.SetKeep(t.Context(), m.Name, oncelog.KeepForever)
 	require.NoError(t, err)
 }

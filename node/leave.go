@@ -40,7 +40,7 @@ func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Depa
 		}
 		if err == nil {
 			if !reply.Leads {
-				return reply.Departed, reply.Err()
+				return oncelog.Departure(reply.Departed), reply.Err()
 			}
 			err = n.cluster.TransferFrom(ctx, leader, uuid.Nil)
 		}

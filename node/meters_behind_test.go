@@ -34,7 +34,7 @@ func TestAFollowerThatIsBehindChecksLimitsUnlessItLacksAChange(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t))
 		follower, ctx := others[0], t.Context()
-		_, _, err := leader.service().CreateMeter(ctx, tokensMeter)
+		_, _, err := leader.meters.CreateMeter(ctx, tokensMeter)
 		require.NoError(t, err)
 		_, err = leader.local().Hold(ctx, usageHold("first", "bolt", 1, "100"))
 		require.NoError(t, err)

@@ -113,7 +113,7 @@ func TestNoRequestRemovesAProtectedMeter(t *testing.T) {
 	c.want("DELETE /meters/tokens?force=true", "", 400)
 	c.want("DELETE /meters/tokens/totals", "", 400)
 	require.NotContains(t, c.want("PUT /meters/tokens", `{"topics":["other"]}`, 409), "remove")
-	require.ErrorIs(t, c.n.service().RemoveMeter(t.Context(), "tokens"), oncelog.ErrRefused)
+	require.ErrorIs(t, c.n.meters.RemoveMeter(t.Context(), "tokens"), oncelog.ErrRefused)
 	// This is a removal that has passed its node's check just before the protection.
 	_, err := c.n.asCluster().Propose(t.Context(), raftfsm.NewRemoveMeter(1))
 	require.ErrorIs(t, err, raftfsm.ErrMeterProtected)
@@ -165,7 +165,7 @@ func TestAReadStartsOverIfItsMeterChanges(t *testing.T) {
 		useChange(t, b.Node, "wallet", oncelog.MeterChange{Topics: topics})
 		b.book(e)
 	}
-	require.NoError(t, b.service().ReadMeter(ctx, "wallet", oncelog.Linearizable,
+	require.NoError(t, b.meters.ReadMeter(ctx, "wallet", oncelog.Linearizable,
 		func(m *oncelog.Meter, _ *time.Location) (q oncelog.MeterQuery, _ error) { check(m); return q, nil },
 		func(oncelog.Totals, iter.Seq[oncelog.Row]) error { return nil }))
 	require.NoError(t, b.meters.ReadStatement(ctx, "wallet", oncelog.Linearizable,

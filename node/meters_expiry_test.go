@@ -29,11 +29,11 @@ func usageAt(at time.Time, id, customer string, tokens int) oncelog.Event {
 // shortenKeep sets the keep of rateMeter to an hour, and waits until only that many rows are left.
 func shortenKeep(t *testing.T, n *Node, rows uint64) (m oncelog.MeterStatus) {
 	t.Helper()
-	before, err := n.service().SetMeterKeep(t.Context(), rateMeter.Name, "1h")
+	before, err := n.meters.SetKeep(t.Context(), rateMeter.Name, "1h")
 	require.NoError(t, err)
 	require.Equal(t, "1h", before.Keep)
 	require.Eventually(t, func() bool {
-		m, err = n.service().Meter(t.Context(), rateMeter.Name, oncelog.Linearizable)
+		m, err = n.meters.Meter(t.Context(), rateMeter.Name, oncelog.Linearizable)
 		return err == nil && m.Rows != nil && *m.Rows == rows
 	}, time.Minute, 10*time.Millisecond)
 	return m
@@ -94,7 +94,7 @@ func TestLimitsOnAnExpiredWindow(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	c, old := caller{t, aFollower(startCluster(t))}, time.Now().Add(-3*time.Hour).UTC().Truncate(time.Minute)
-	_, _, err := c.n.service().CreateMeter(t.Context(), rateMeter)
+	_, _, err := c.n.meters.CreateMeter(t.Context(), rateMeter)
 	require.NoError(t, err)
 	call := func(id string, tokens int, rest string) string {
 		return fmt.Sprintf(`{"topic":"usage","event_id":%q,"timestamp":%q,"source":"api","payload":{"customer":"acme","tokens":%d}%s}`,
@@ -154,7 +154,7 @@ func TestAClockThatJumpsAheadExpiresNoRows(t *testing.T) {
 	n, _ := startMetered(t, config)
 	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{usageAt(noon.Add(-3*time.Hour), "old", "acme", 1), usageAt(noon, "new", "acme", 1)})
 	require.NoError(t, err)
-	_, _, err = n.service().CreateMeter(t.Context(), rateMeter)
+	_, _, err = n.meters.CreateMeter(t.Context(), rateMeter)
 	require.NoError(t, err)
 	awaitMeter(t, n, rateMeter.Name)
 	require.Eventually(t, func() bool { return len(n.group.FSM.TimeCheckpoints()) > 1 }, time.Minute, 10*time.Millisecond)
@@ -164,7 +164,7 @@ func TestAClockThatJumpsAheadExpiresNoRows(t *testing.T) {
 	require.WithinRange(t, shortenKeep(t, n, 1).Horizon, noon.Add(-time.Hour), noon.Add(-50*time.Minute))
 	created := rateMeter
 	created.Name = "new"
-	status, _, err := n.service().CreateMeter(t.Context(), created)
+	status, _, err := n.meters.CreateMeter(t.Context(), created)
 	require.NoError(t, err)
 	require.WithinRange(t, status.Horizon, noon.Add(-5*time.Hour), noon.Add(-4*time.Hour))
 }
@@ -179,7 +179,7 @@ func TestARestorePausesTheHorizon(t *testing.T) {
 	require.NoError(t, err)
 	n := restoredFrom(t, old, log)
 
-	m, err := n.service().Meter(ctx, rateMeter.Name, oncelog.Linearizable)
+	m, err := n.meters.Meter(ctx, rateMeter.Name, oncelog.Linearizable)
 	require.NoError(t, err)
 	require.True(t, m.Paused)
 	_, err = n.asCluster().Propose(ctx, raftfsm.NewAdvanceHorizon(2, 5*time.Hour, time.Now()))
@@ -198,7 +198,7 @@ func TestACustomerWhoseRowsHaveExpiredIsForgottenToo(t *testing.T) {
 	awaitReady(t, n)
 	m := rateMeter
 	m.By = []string{"topic", "customer"} // so that only a row could tell where the customer's keys are
-	_, _, err := n.service().CreateMeter(ctx, m)
+	_, _, err := n.meters.CreateMeter(ctx, m)
 	require.NoError(t, err)
 	receipts, err := n.service().PublishBatch(ctx, []oncelog.Event{usageAt(time.Now().Add(-3*time.Hour), "old", password, 1)})
 	require.NoError(t, err)
@@ -236,7 +236,7 @@ func TestAKeepThatChangesNothingDoesNotPreventADowngrade(t *testing.T) {
 	t.Parallel()
 	c, m := nodeWithMeters(t, tokensMeter), tokensMeter
 	m.Keep = "1y"
-	status, created, err := c.n.service().CreateMeter(t.Context(), m)
+	status, created, err := c.n.meters.CreateMeter(t.Context(), m)
 	require.NoError(t, err)
 	require.False(t, created)
 	require.Empty(t, status.Keep)

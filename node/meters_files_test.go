@@ -113,7 +113,7 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	}
 	want := []string{"duplicate tokens=60", "refused tokens=60", "refused tokens=60", "stored tokens=100"}
 	require.Equal(t, want, got)
-	m, err := n.service().Meter(ctx, "tokens", oncelog.Linearizable)
+	m, err := n.meters.Meter(ctx, "tokens", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2, Rows: new(uint64(1))}, m)
 

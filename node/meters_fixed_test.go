@@ -27,7 +27,7 @@ func TestAnotherDefinitionOfAMeterSaysWhatDiffers(t *testing.T) {
 	} {
 		m := plain
 		change(&m)
-		_, _, err := c.n.service().CreateMeter(t.Context(), m)
+		_, _, err := c.n.meters.CreateMeter(t.Context(), m)
 		require.ErrorIs(t, err, oncelog.ErrFixed)
 		require.ErrorContains(t, err, "another definition ("+want+"); choose a new name")
 	}

@@ -34,7 +34,7 @@ func TestAMeterWithSeveralFunctionsEqualsTheScan(t *testing.T) {
 		_, err := c.n.service().PublishBatch(ctx, events)
 		require.NoError(t, err)
 		if batch == 10 {
-			_, _, err := c.n.service().CreateMeter(ctx, late)
+			_, _, err := c.n.meters.CreateMeter(ctx, late)
 			require.NoError(t, err)
 		}
 	}

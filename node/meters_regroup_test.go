@@ -94,7 +94,7 @@ func nodeWithMeters(t *testing.T, meters ...oncelog.Meter) caller {
 	n := start(t, testNode(t, "alone"))
 	awaitReady(t, n)
 	for _, m := range meters {
-		_, _, err := n.service().CreateMeter(t.Context(), m)
+		_, _, err := n.meters.CreateMeter(t.Context(), m)
 		require.NoError(t, err)
 		awaitMeter(t, n, m.Name)
 	}

@@ -15,7 +15,7 @@ func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {
 	t.Parallel()
 	n, ctx := start(t, testNode(t, "n1")), t.Context()
 	awaitReady(t, n)
-	_, _, err := n.service().CreateMeter(ctx, tokensMeter)
+	_, _, err := n.meters.CreateMeter(ctx, tokensMeter)
 	require.NoError(t, err)
 
 	// These are the steps of storeEvents, with the removal between them.
@@ -23,7 +23,7 @@ func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {
 	events := []oncelog.Event{e}
 	limits, err := n.meters.Check(ctx, events, true)
 	require.NoError(t, err)
-	require.NoError(t, n.service().RemoveMeter(ctx, "tokens"))
+	require.NoError(t, n.meters.RemoveMeter(ctx, "tokens"))
 	pieces, first := ingest.SplitLimited(events, limits.Limits, time.Now().Add(time.Minute)), ingest.NewReceipts(events)[0]
 	require.NoError(t, n.take(pieces, n.proposer.Reserve))
 	outcomes, err := n.proposer.Send(ctx, pieces)
@@ -36,7 +36,7 @@ func TestAnEventIsToldThatItsMeterWasRemoved(t *testing.T) {
 	require.Zero(t, first.Resets, "waiting for the next window wouldn't help")
 
 	// A retry gets the same reason, even from a new meter with that name.
-	_, _, err = n.service().CreateMeter(ctx, tokensMeter)
+	_, _, err = n.meters.CreateMeter(ctx, tokensMeter)
 	require.NoError(t, err)
 	const reason = "was removed or changed while the event was on its way"
 	caller{t, n}.want("POST /publish", usageJSON("late", `{}`, ""), 402, `"code":"over_limit"`, `"meter_removed":true`, reason)

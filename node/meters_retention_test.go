@@ -25,7 +25,7 @@ func TestRetentionWaitsForNewMeters(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for i := range 12 {
-		_, _, err := n.service().CreateMeter(ctx, oncelog.Meter{Name: fmt.Sprint("m", i), Topics: []string{"us*"}})
+		_, _, err := n.meters.CreateMeter(ctx, oncelog.Meter{Name: fmt.Sprint("m", i), Topics: []string{"us*"}})
 		require.NoError(t, err)
 	}
 	require.NoError(t, n.retention.Set(ctx, oncelog.RetentionRule{MaxEvents: 1}))
@@ -37,7 +37,7 @@ func TestRetentionWaitsForNewMeters(t *testing.T) {
 		retained = stats.Retained
 	}
 	require.Eventually(t, func() bool {
-		last, err := n.service().Meter(ctx, "m11", oncelog.Linearizable)
+		last, err := n.meters.Meter(ctx, "m11", oncelog.Linearizable)
 		return err == nil && last.Ready
 	}, time.Minute, 10*time.Millisecond)
 	for i := range 12 {

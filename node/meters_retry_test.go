@@ -21,7 +21,7 @@ func TestARefusalSaysWhenToRetry(t *testing.T) {
 		{Name: "units", Topics: topics, Sum: "tokens", Window: "day"},
 		{Name: "wallet", Topics: topics, Sum: "tokens", Grants: "grant"},
 	} {
-		_, _, err := n.service().CreateMeter(ctx, m)
+		_, _, err := n.meters.CreateMeter(ctx, m)
 		require.NoError(t, err)
 		awaitMeter(t, n, m.Name)
 	}

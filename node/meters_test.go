@@ -84,7 +84,7 @@ func (c caller) send(request, body string) (status int, _ string) {
 func awaitMeter(t *testing.T, n *Node, name string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		m, err := n.service().Meter(t.Context(), name, oncelog.Linearizable)
+		m, err := n.meters.Meter(t.Context(), name, oncelog.Linearizable)
 		return err == nil && m.Ready
 	}, time.Minute, 10*time.Millisecond)
 }

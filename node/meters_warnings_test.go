@@ -116,7 +116,7 @@ func TestMetersSayThatTheyWaitForDiskSpace(t *testing.T) {
 	awaitWarning := func(name, pattern string) {
 		for _, n := range nodes {
 			require.EventuallyWithT(t, func(collect *assert.CollectT) {
-				m, err := n.service().Meter(t.Context(), name, oncelog.Linearizable)
+				m, err := n.meters.Meter(t.Context(), name, oncelog.Linearizable)
 				require.NoError(collect, err)
 				require.Regexp(collect, pattern, m.Warning)
 			}, time.Minute, 10*time.Millisecond)

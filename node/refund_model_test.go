@@ -130,7 +130,7 @@ func (s *refundStory) createMeter() {
 		m.Window = s.oneOf("", "hour", "day")
 		m.Also = oncelog.MeterFunctions{Sum: s.upTo(2, "ms", "data.cost"), Max: s.upTo(1, "ms")}
 	}
-	_, _, err := s.n.service().CreateMeter(s.t.Context(), m)
+	_, _, err := s.n.meters.CreateMeter(s.t.Context(), m)
 	require.NoError(s.t, err)
 	awaitMeter(s.t, s.n, m.Name)
 	s.meters = append(s.meters, m)

@@ -45,9 +45,9 @@ func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
 		if leader, _ := leaderOf(t, nodes); leader != nodes[0] {
 			handOver(t, leader.Node, "n1")
 		}
-		_, _, err := nodes[0].service().CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
+		_, _, err := nodes[0].meters.CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
 		require.NoError(t, err)
-		_, _, err = nodes[0].service().CreateMeter(t.Context(), oncelog.Meter{Name: "checks", Topics: []string{"usage"}})
+		_, _, err = nodes[0].meters.CreateMeter(t.Context(), oncelog.Meter{Name: "checks", Topics: []string{"usage"}})
 		require.NoError(t, err)
 		awaitMeter(t, nodes[0].Node, "calls")
 		awaitMeter(t, nodes[0].Node, "checks")
@@ -103,7 +103,7 @@ func TestAnOverloadRejectsNewBatchesButNoFileThatHasBegun(t *testing.T) {
 		c.RequestTimeout, c.store = 10*time.Second, withDiskReads(time.Millisecond*9/10)
 		n := start(t, c)
 		require.NoError(t, n.WaitReady(t.Context()))
-		_, _, err := n.service().CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
+		_, _, err := n.meters.CreateMeter(t.Context(), oncelog.Meter{Name: "calls", Topics: []string{"order"}, Sum: "missing"})
 		require.NoError(t, err)
 		awaitMeter(t, n, "calls")
 		linesOf := func(events []oncelog.Event) (lines []string) {

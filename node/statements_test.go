@@ -42,7 +42,7 @@ func berlinWallet(name string, after *uint64) oncelog.Meter {
 
 func (b bookkeeper) create(name string, after *uint64) {
 	b.t.Helper()
-	_, _, err := b.service().CreateMeter(b.t.Context(), berlinWallet(name, after))
+	_, _, err := b.meters.CreateMeter(b.t.Context(), berlinWallet(name, after))
 	require.NoError(b.t, err)
 	awaitMeter(b.t, b.Node, name)
 }

@@ -64,7 +64,7 @@ func TestTopicsAreBounded(t *testing.T) {
 	_, err := n.Publish(t.Context(), oncelog.Event{Topic: "f", EventID: "1", Source: "test", Timestamp: time.Unix(1, 0), Payload: []byte("{}")})
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 
-	_, _, err = n.service().CreateMeter(t.Context(), tokensMeter)
+	_, _, err = n.meters.CreateMeter(t.Context(), tokensMeter)
 	require.NoError(t, err)
 	awaitMeter(t, n, tokensMeter.Name)
 	caller{t, n}.want("PUT /meters/tokens/thresholds", `{"notices":"f","total":[1]}`, 422, "only 5 are allowed")

@@ -110,9 +110,9 @@ func isName(s string) bool {
 // Token is a token without its secret text.
 type Token struct {
 	// ID identifies the token in requests to revoke it. It has 8 hexadecimal digits.
-	ID string
+	ID string `json:"id"`
 	Settings
-	Created time.Time
+	Created time.Time `json:"created"`
 }
 
 // kept is a token as the log stores it, in JSON.

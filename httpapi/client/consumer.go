@@ -44,12 +44,8 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	body, err := wire.AppendConsumerSettings(nil, &s)
-	if err != nil {
-		return nil, err
-	}
-	r := request{method: http.MethodPut, body: body, reviewed: true}
-	state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.DecodeConsumer)
+	r := request{method: http.MethodPut, document: &s, reviewed: true}
+	state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.Decode[oncelog.Consumer])
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +60,7 @@ func (c *Client) AwaitConsumer(ctx context.Context, name string, warn func(error
 	r := request{method: http.MethodGet, endless: true, lasting: true, reviewed: true, warn: w.warnOfRetries}
 	var misses loglimit.Limiter
 	for {
-		state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.DecodeConsumer)
+		state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.Decode[oncelog.Consumer])
 		if err == nil {
 			return &Consumer{Consumer: state, Warn: warn, client: c}, nil
 		}
@@ -82,24 +78,21 @@ func (c *Client) AwaitConsumer(ctx context.Context, name string, warn func(error
 
 // Consumers returns all consumers, sorted by name, without their claims.
 func (c *Client) Consumers(ctx context.Context) ([]oncelog.Consumer, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: "/consumers"}, wire.DecodeConsumers)
+	return ask(ctx, c, request{method: http.MethodGet, path: "/consumers"}, wire.Decode[[]oncelog.Consumer])
 }
 
 // ConsumerState returns the current state of a consumer. If the consumer doesn't exist, the error
 // is an [oncelog.ErrNotFound].
 func (c *Client) ConsumerState(ctx context.Context, name string) (oncelog.Consumer, error) {
-	return askConsumer(ctx, c, name, request{method: http.MethodGet, reviewed: true}, wire.DecodeConsumer)
+	return askConsumer(ctx, c, name, request{method: http.MethodGet, reviewed: true}, wire.Decode[oncelog.Consumer])
 }
 
 // SeekConsumer makes a consumer continue after the event with the given id, and ends all claims.
 // With 0, the consumer starts with the oldest event, and with [oncelog.Newest], it gets only new
 // events. It removes the dead letters that the consumer will deliver again.
 func (c *Client) SeekConsumer(ctx context.Context, name string, after uint64) (oncelog.Consumer, error) {
-	body, err := wire.AppendSeek(nil, after)
-	if err != nil {
-		return oncelog.Consumer{}, err
-	}
-	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/seek", body: body}, wire.DecodeConsumer)
+	r := request{method: http.MethodPost, path: "/seek", document: wire.SeekTo(after)}
+	return askConsumer(ctx, c, name, r, wire.Decode[oncelog.Consumer])
 }
 
 // askConsumer is ask for a request about a consumer, whose path begins after the consumer's name.
@@ -156,12 +149,12 @@ func (c *Client) RemoveDeadLetter(ctx context.Context, name string, id uint64) e
 
 // PauseConsumer stops a consumer from delivering events. Running jobs finish, and workers keep waiting.
 func (c *Client) PauseConsumer(ctx context.Context, name string) (oncelog.Consumer, error) {
-	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/pause"}, wire.DecodeConsumer)
+	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/pause"}, wire.Decode[oncelog.Consumer])
 }
 
 // ResumeConsumer ends a pause.
 func (c *Client) ResumeConsumer(ctx context.Context, name string) (oncelog.Consumer, error) {
-	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/resume"}, wire.DecodeConsumer)
+	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/resume"}, wire.Decode[oncelog.Consumer])
 }
 
 // RetryDeadLetters gives dead letters back to a consumer's workers, with no attempt used, and returns their number.
@@ -179,9 +172,7 @@ func (c *Client) RetryAllDeadLetters(ctx context.Context, name string) (uint64, 
 }
 
 func (c *Client) retryDeadLetters(ctx context.Context, name string, ids []uint64) (uint64, error) {
-	body, err := wire.AppendRetry(nil, ids)
-	if err != nil {
-		return 0, err
-	}
-	return askConsumer(ctx, c, name, request{method: http.MethodPost, path: "/dead/retry", body: body}, wire.DecodeRetried)
+	r := request{method: http.MethodPost, path: "/dead/retry", document: wire.Retry{IDs: ids, All: len(ids) == 0}}
+	retried, err := askConsumer(ctx, c, name, r, wire.Decode[wire.Retried])
+	return retried.Count, err
 }

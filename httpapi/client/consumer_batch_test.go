@@ -26,7 +26,7 @@ func limits(t *testing.T, m *memoryConsumer) *[]int {
 	var limits []int
 	m.after = func(r *http.Request, body, answer string) error {
 		if strings.HasSuffix(r.URL.Path, "/claim") && strings.Contains(answer, `"events":[{`) {
-			request, err := new(wire.Decoder).ClaimRequest([]byte(body))
+			request, err := wire.DecodeRequest[wire.ClaimRequest](new(wire.Decoder), []byte(body))
 			if err != nil {
 				return err
 			}

@@ -144,21 +144,21 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 	m.mu.Unlock()
 	switch action {
 	case "claim":
-		request, err := d.ClaimRequest(body)
+		request, err := wire.DecodeRequest[wire.ClaimRequest](&d, body)
 		if err != nil {
 			return nil, err
 		}
 		claimed, err := m.take(r.Context(), &request)
 		return wire.AppendClaimed(nil, &claimed), err
 	case "ack":
-		ack, err := d.Ack(body)
+		ack, err := wire.DecodeRequest[wire.Ack](&d, body)
 		if err != nil {
 			return nil, err
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if number := m.replacementOf(&ack); number > 0 {
-			return wire.AppendAcked(nil, &wire.Acked{Claim: number, Left: 1, Lease: oncelog.DefaultLease})
+			return wire.Encode(&wire.Acked{Claim: number, Left: 1, Lease: oncelog.DefaultLease})
 		}
 		if err := m.settle(&ack); err != nil {
 			return nil, err
@@ -168,21 +168,21 @@ func (m *memoryConsumer) apply(r *http.Request, body []byte) ([]byte, error) {
 		if m.losesFailedEvents && len(ack.Failed) > 0 {
 			acked.Left = 0
 		}
-		return wire.AppendAcked(nil, &acked)
+		return wire.Encode(&acked)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	settings := oncelog.ConsumerSettings{Topics: m.topics}
 	if r.Method == http.MethodPut {
 		var err error
-		if settings, err = d.ConsumerSettings(body); err != nil {
+		if settings, err = wire.DecodeRequest[oncelog.ConsumerSettings](&d, body); err != nil {
 			return nil, err
 		}
 		m.topics = settings.Topics
 	}
 	settings.Lease = oncelog.DefaultLease
 	settings.MaxAttempts = cmp.Or(m.maxAttempts, oncelog.NoLimit)
-	return wire.AppendConsumer(nil, &oncelog.Consumer{Name: action, ConsumerSettings: settings, Selection: m.selection()})
+	return wire.Encode(&oncelog.Consumer{Name: action, ConsumerSettings: settings, Selection: m.selection()})
 }
 
 func (m *memoryConsumer) selection() string { return strings.Join(m.topics, ",") }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 
@@ -22,17 +21,13 @@ func (c *Client) Erase(ctx context.Context, e oncelog.Erasure) (oncelog.Erased, 
 	if err := e.Validate(); err != nil {
 		return oncelog.Erased{}, err
 	}
-	body, err := wire.AppendErasure(nil, e)
-	if err != nil {
-		return oncelog.Erased{}, err
-	}
-	return ask(ctx, c, request{method: http.MethodPost, path: erasuresPath, body: body}, wire.DecodeErased)
+	return ask(ctx, c, request{method: http.MethodPost, path: erasuresPath, document: e}, wire.Decode[oncelog.Erased])
 }
 
 // Erasures returns how many events were erased, the nodes whose files may still contain some, and the
 // last requests.
 func (c *Client) Erasures(ctx context.Context) (oncelog.Erasures, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: erasuresPath}, wire.DecodeErasures)
+	return ask(ctx, c, request{method: http.MethodGet, path: erasuresPath}, wire.Decode[oncelog.Erasures])
 }
 
 // ErasedPosition returns the position of the erased event with a key. The error is an [oncelog.ErrNotFound] if no
@@ -40,11 +35,6 @@ func (c *Client) Erasures(ctx context.Context) (oncelog.Erasures, error) {
 func (c *Client) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {
 	query := url.Values{"topic": {key.Topic}, "event_id": {key.EventID}}
 	r := request{method: http.MethodGet, path: erasuresPath + "/position?" + query.Encode()}
-	return ask(ctx, c, r, func(text []byte) (uint64, error) {
-		var position struct {
-			ID uint64 `json:"id"`
-		}
-		err := json.Unmarshal(text, &position)
-		return position.ID, err
-	})
+	position, err := ask(ctx, c, r, wire.Decode[wire.ErasedPosition])
+	return position.ID, err
 }

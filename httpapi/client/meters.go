@@ -25,6 +25,16 @@ func meterRequest(method, name, below string, parameters url.Values) (request, e
 	return request{method: method, path: withParameters(metersPath+"/"+name+below, parameters)}, nil
 }
 
+// askMeter sends a request about a meter, whose path begins after the meter's name, and returns the meter's status.
+func (c *Client) askMeter(ctx context.Context, name string, r request) (oncelog.MeterStatus, error) {
+	named, err := meterRequest(r.method, name, r.path, nil)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	r.path = named.path
+	return ask(ctx, c, r, wire.Decode[oncelog.MeterStatus])
+}
+
 func consistencyOnly(c oncelog.Consistency) url.Values {
 	return wire.MeterParameters(&oncelog.MeterQuery{}, c)
 }
@@ -41,16 +51,8 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	if err := m.Validate(); err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	r, err := meterRequest(http.MethodPut, m.Name, "", nil)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	r.body, err = wire.AppendMeter(nil, m)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	r.reviewed = true
-	return ask(c.loggingWarnings(ctx), c, r, wire.DecodeMeterStatus)
+	r := request{method: http.MethodPut, document: wire.Definition{Meter: m}, reviewed: true}
+	return c.askMeter(c.loggingWarnings(ctx), m.Name, r)
 }
 
 // ChangeMeter changes how a meter reads new events, or its protection. Its rows, holds, thresholds and statements stay.
@@ -58,32 +60,16 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 // The error is an [oncelog.ErrInvalid] if the meter can't be changed like this, and an [oncelog.ErrNotReady] until the
 // meter is ready.
 func (c *Client) ChangeMeter(ctx context.Context, name string, change oncelog.MeterChange) (oncelog.MeterStatus, error) {
-	r, err := meterRequest(http.MethodPatch, name, "", nil)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
 	if err := change.Validate(); err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	r.body, err = wire.AppendMeterChange(nil, change)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	return ask(ctx, c, r, wire.DecodeMeterStatus)
+	return c.askMeter(ctx, name, request{method: http.MethodPatch, document: change})
 }
 
 // SetMeterKeep changes the [oncelog.Meter.Keep] of a meter with a window, and ends its pause after a restore. Rows that
 // are older are permanently removed within seconds.
 func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error) {
-	r, err := meterRequest(http.MethodPut, name, "/keep", nil)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	r.body, err = wire.AppendKeep(nil, keep)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	return ask(ctx, c, r, wire.DecodeMeterStatus)
+	return c.askMeter(ctx, name, request{method: http.MethodPut, path: "/keep", document: wire.Keep{Keep: keep}})
 }
 
 // SetThresholds replaces the thresholds of a meter. They apply to the events after this call. The error is an
@@ -91,25 +77,13 @@ func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.M
 //
 // A balance whose thresholds change gets the new rules.
 func (c *Client) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return c.putThresholds(ctx, name, t, nil)
+	return c.askMeter(ctx, name, request{method: http.MethodPut, path: "/thresholds", document: t})
 }
 
 // SetThresholdsWithNewRules is like [Client.SetThresholds], but a balance gets the new rules even if its thresholds stay
 // the same, see [oncelog.MeterStatus.HasOldRules].
 func (c *Client) SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	return c.putThresholds(ctx, name, t, url.Values{"new_rules": {"true"}})
-}
-
-func (c *Client) putThresholds(ctx context.Context, name string, t oncelog.Thresholds, p url.Values) (oncelog.MeterStatus, error) {
-	r, err := meterRequest(http.MethodPut, name, "/thresholds", p)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	r.body, err = wire.AppendThresholds(nil, t)
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	return ask(ctx, c, r, wire.DecodeMeterStatus)
+	return c.askMeter(ctx, name, request{method: http.MethodPut, path: "/thresholds?new_rules=true", document: t})
 }
 
 // RemoveThresholds removes a meter's thresholds, if it has any. Its notices stay.
@@ -148,16 +122,12 @@ func (c *Client) AwaitMeter(
 // Meters returns the meters whose topics the token may read, sorted by name.
 func (c *Client) Meters(ctx context.Context, consistency oncelog.Consistency) ([]oncelog.MeterStatus, error) {
 	r := request{method: http.MethodGet, path: withParameters(metersPath, consistencyOnly(consistency))}
-	return ask(ctx, c, r, wire.DecodeMeters)
+	return ask(ctx, c, r, wire.Decode[[]oncelog.MeterStatus])
 }
 
 // Meter returns one meter. The error is an [oncelog.ErrNotFound] if there is none with this name.
 func (c *Client) Meter(ctx context.Context, name string, consistency oncelog.Consistency) (oncelog.MeterStatus, error) {
-	r, err := meterRequest(http.MethodGet, name, "", consistencyOnly(consistency))
-	if err != nil {
-		return oncelog.MeterStatus{}, err
-	}
-	return ask(ctx, c, r, wire.DecodeMeterStatus)
+	return c.askMeter(ctx, name, request{method: http.MethodGet, path: withParameters("", consistencyOnly(consistency))})
 }
 
 // MeterTotals returns rows of a meter, in the form of [Client.Aggregate] but without a permalink. Without q.Where, it may
@@ -196,7 +166,7 @@ func (c *Client) Forget(ctx context.Context, f oncelog.Forgetting) (oncelog.Forg
 	if err := f.Validate(); err != nil {
 		return oncelog.Forgotten{}, err
 	}
-	return ask(ctx, c, r, wire.DecodeForgotten)
+	return ask(ctx, c, r, wire.Decode[oncelog.Forgotten])
 }
 
 // ForgetRows is [Client.Forget] without a reason.

@@ -29,7 +29,7 @@ func TestANodeThatLacksAParameterOrAFieldIsOutdated(t *testing.T) {
 		badRequest := func(detail string) error {
 			return &wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail}
 		}
-		_, unknownField := new(wire.Decoder).Refund([]byte(`{"topic":"a","event_id":"1","expired":true}`))
+		_, unknownField := wire.DecodeRequest[oncelog.Refund](new(wire.Decoder), []byte(`{"topic":"a","event_id":"1","expired":true}`))
 		badValue := &oncelog.ValidationError{Fields: []oncelog.FieldError{{Pointer: "/expired", Detail: "must be false"}}}
 		for _, tc := range []struct {
 			call      func(*client.Client) error

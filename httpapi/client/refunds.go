@@ -15,11 +15,7 @@ func (c *Client) Refund(ctx context.Context, r oncelog.Refund) (oncelog.RefundRe
 	if err := r.Validate(); err != nil {
 		return oncelog.RefundReceipt{}, err
 	}
-	body, err := wire.AppendRefund(nil, r)
-	if err != nil {
-		return oncelog.RefundReceipt{}, err
-	}
-	req := request{method: http.MethodPost, path: "/refunds", body: body, isDryRun: r.DryRun}
+	req := request{method: http.MethodPost, path: "/refunds", document: r, isDryRun: r.DryRun}
 	if !r.DryRun {
 		req.events = 1
 	}
@@ -34,11 +30,7 @@ func (c *Client) RefundBatch(ctx context.Context, b oncelog.RefundBatch) ([]once
 	if err := b.Validate(); err != nil {
 		return nil, err
 	}
-	body, err := wire.AppendRefundBatch(nil, b)
-	if err != nil {
-		return nil, err
-	}
-	req := request{method: http.MethodPost, path: "/refunds/batch", body: body, isDryRun: b.DryRun}
+	req := request{method: http.MethodPost, path: "/refunds/batch", document: b, isDryRun: b.DryRun}
 	if !b.DryRun {
 		req.events = len(b.Keys)
 	}

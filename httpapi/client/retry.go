@@ -24,6 +24,8 @@ type request struct {
 	// log is the id of the log that the request is for, or "" for any log.
 	log  string
 	body []byte
+	// document, if set, is encoded as the body by [Client.do].
+	document any
 	// silence is how long the response may pause, or 0 for the client's patience.
 	silence time.Duration
 	// wait is how long the node may wait for something to return, in addition to the client's
@@ -107,7 +109,12 @@ func withDecoder[T any](c *Client, method func(*wire.Decoder, []byte) (T, error)
 
 // do sends a request to one node after the other until it succeeds or a retry can't help. read gets
 // the response.
-func (c *Client) do(ctx context.Context, r request, read func([]byte) error) error {
+func (c *Client) do(ctx context.Context, r request, read func([]byte) error) (err error) {
+	if r.document != nil {
+		if r.body, err = wire.Encode(r.document); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := c.limit(ctx, r, time.Now())
 	defer cancel()
 	return c.persist(ctx, r, func(b *backoff) error {

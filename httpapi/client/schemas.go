@@ -16,7 +16,7 @@ func schemaPath(topic string) string { return schemasPath + "?topic=" + url.Quer
 
 // Schemas returns all schemas, sorted by topic.
 func (c *Client) Schemas(ctx context.Context) ([]oncelog.Schema, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: schemasPath}, wire.DecodeSchemas)
+	return ask(ctx, c, request{method: http.MethodGet, path: schemasPath}, wire.Decode[[]oncelog.Schema])
 }
 
 // Schema returns the schema that was set for a topic, or for a prefix followed by *. The error is an
@@ -36,13 +36,13 @@ func (c *Client) SetSchema(ctx context.Context, s oncelog.Schema) (pending []str
 		return nil, err
 	}
 	put := request{method: http.MethodPut, path: schemaPath(s.Topic), body: s.Document}
-	change, err := ask(ctx, c, put, wire.DecodeSchemaChange)
+	change, err := ask(ctx, c, put, wire.Decode[wire.SchemaChange])
 	return change.Pending, err
 }
 
 // RemoveSchema removes a schema. It returns the names of the nodes that haven't applied the change
 // within 3 s. The error is an [oncelog.ErrNotFound] if there is no such schema.
 func (c *Client) RemoveSchema(ctx context.Context, topic string) (pending []string, err error) {
-	change, err := ask(ctx, c, request{method: http.MethodDelete, path: schemaPath(topic)}, wire.DecodeSchemaChange)
+	change, err := ask(ctx, c, request{method: http.MethodDelete, path: schemaPath(topic)}, wire.Decode[wire.SchemaChange])
 	return change.Pending, err
 }

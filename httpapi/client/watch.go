@@ -69,7 +69,7 @@ func (w *watcher) open(ctx context.Context, waitsSince time.Time) (past oncelog.
 	w.body = res.Body
 	w.lines = new(lines)
 	w.lines.reset(res.Body)
-	if past, err = readState(ctx, w.lines, "history", wire.DecodeHistory); err != nil {
+	if past, err = readState(ctx, w.lines, "history", wire.Decode[oncelog.History]); err != nil {
 		w.close()
 	}
 	return past, err
@@ -85,7 +85,7 @@ func (w *watcher) next(ctx context.Context) (f oncelog.Frame, err error) {
 			}
 			w.missed = slices.DeleteFunc(past.Changes, w.isKnown)
 		}
-		if f, err = readState(ctx, w.lines, "frame", wire.DecodeFrame); err != nil {
+		if f, err = readState(ctx, w.lines, "frame", wire.Decode[oncelog.Frame]); err != nil {
 			w.close()
 			b.since = time.Now() // only connecting has a time limit
 			return err

@@ -17,14 +17,14 @@ import (
 
 func remembers(t *testing.T, changes ...oncelog.Change) string {
 	t.Helper()
-	text, err := wire.AppendHistory(nil, &oncelog.History{Samples: []oncelog.Sample{{Second: 7}}, Changes: changes})
+	text, err := wire.Encode(&oncelog.History{Samples: []oncelog.Sample{{Second: 7}}, Changes: changes})
 	require.NoError(t, err)
 	return fmt.Sprintf("event: history\ndata: %s\n\n", text)
 }
 
 func frameOf(t *testing.T, node string, second int64, term uint64) string {
 	t.Helper()
-	text, err := wire.AppendFrame(nil, &oncelog.Frame{At: time.Unix(second, 0), Node: node, Cluster: oncelog.Cluster{Term: term}})
+	text, err := wire.Encode(&oncelog.Frame{At: time.Unix(second, 0), Node: node, Cluster: oncelog.Cluster{Term: term}})
 	require.NoError(t, err)
 	return fmt.Sprintf("event: frame\ndata: %s\n\n", text)
 }

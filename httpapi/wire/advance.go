@@ -15,7 +15,6 @@ type Advance struct {
 type advanceDocument struct {
 	By *string `json:"by"`
 	To *string `json:"to"`
-	strict
 }
 
 // Advance decodes the body of POST /test/clock. The caller supplies parseDuration, so that clients don't import its package.

@@ -93,15 +93,15 @@ func TestDocuments(t *testing.T) {
 		Received: 60067, Unique: 54583, Duplicates: 5484, Conflicts: 2, AppliedIndex: 1042, Term: 3, Node: "n1", Leader: "n2",
 		Digest: "sha256:00", Topics: []oncelog.TopicStats{{Topic: "login", Count: 13724, LastID: 54580, Retained: 13000, Bytes: 390000, FirstID: 9}}, Uptime: 1834580 * time.Millisecond, Retained: 40061,
 	}
-	text, err := wire.AppendStats(nil, &stats)
+	text, err := wire.Encode(&stats)
 	require.NoError(t, err)
 	require.Equal(t, `{"total_received_queued":60067,"unique_processed_db":54583,"estimated_duplicate_dropped":5484,`+
 		`"topics_count":[{"topic":"login","count":13724,"first_id":9,"last_id":54580,"retained":13000,"bytes":390000,"keys":13724}],"uptime_seconds":1834.58,"conflicts":2,"node":"n1","leader":"n2",`+
 		`"term":3,"applied_index":1042,"digest":"sha256:00","retained":40061}`, string(text))
-	gotStats, err := wire.DecodeStats(text)
+	gotStats, err := wire.Decode[oncelog.Stats](text)
 	require.NoError(t, err)
 	require.Equal(t, stats, gotStats)
-	text, err = wire.AppendStats(nil, &oncelog.Stats{})
+	text, err = wire.Encode(&oncelog.Stats{})
 	require.NoError(t, err)
 	require.Contains(t, string(text), `"topics_count":[]`)
 
@@ -109,30 +109,30 @@ func TestDocuments(t *testing.T) {
 		Name: "n1", ID: "u", Role: oncelog.Follower, Status: oncelog.Alive, HTTPAddr: "h:1", RaftAddr: "h:2", GossipAddr: "h:3",
 		SeenAt: time.UnixMilli(1766000009001).UTC(), Clock: time.UnixMilli(1766000009000).UTC(), AppliedIndex: 9, Lag: 1, Level: true, Version: "v1", DiskFree: 1 << 30,
 	}}, Health: oncelog.Health{Tone: oncelog.Good, Text: "Well.", Advice: "Rest."}}
-	text, err = wire.AppendCluster(nil, &cluster)
+	text, err = wire.Encode(&cluster)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"cluster_id":"c","leader":"n2","term":3,"voters":3,"failure_tolerance":1,"nodes":[{"name":"n1","id":"u","role":"follower","status":"alive",`+
 		`"http_addr":"h:1","raft_addr":"h:2","gossip_addr":"h:3","seen_at":1766000009001,"clock":1766000009000,"applied_index":9,"lag":1,"level":true,"version":"v1","disk_free_bytes":1073741824}],`+
 		`"health":{"tone":"good","text":"Well.","advice":"Rest."}}`, string(text))
-	gotCluster, err := wire.DecodeCluster(text)
+	gotCluster, err := wire.Decode[oncelog.Cluster](text)
 	require.NoError(t, err)
 	require.Equal(t, cluster, gotCluster)
 
 	topics := []oncelog.TopicStats{{Topic: "order", Count: 13773, FirstID: 40061, LastID: 54583, Retained: 3621, Bytes: 412794}}
-	text, err = wire.AppendTopics(nil, topics)
+	text, err = wire.Encode(topics)
 	require.NoError(t, err)
 	require.JSONEq(t, `[{"topic":"order","count":13773,"first_id":40061,"last_id":54583,"retained":3621,"bytes":412794,"keys":13773}]`, string(text))
-	gotTopics, err := wire.DecodeTopics(text)
+	gotTopics, err := wire.Decode[[]oncelog.TopicStats](text)
 	require.NoError(t, err)
 	require.Equal(t, topics, gotTopics)
-	leader, err := wire.DecodeLeader(wire.AppendLeader(nil, "n3"))
+	transferred, err := wire.Decode[wire.Transferred](encode(t, wire.Transferred{Leader: "n3"}))
 	require.NoError(t, err)
-	require.Equal(t, "n3", leader)
+	require.Equal(t, "n3", transferred.Leader)
 	departed := oncelog.Departure{Name: "n4", ID: "u", Voters: 3, FailureTolerance: 1}
-	text, err = wire.AppendDeparture(nil, &departed)
+	text, err = wire.Encode(&departed)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"name":"n4","id":"u","voters":3,"failure_tolerance":1}`, string(text))
-	gotDeparted, err := wire.DecodeDeparture(text)
+	gotDeparted, err := wire.Decode[oncelog.Departure](text)
 	require.NoError(t, err)
 	require.Equal(t, departed, gotDeparted)
 }
@@ -187,4 +187,11 @@ func TestErrorLineHasOneStatus(t *testing.T) {
 	require.NoError(t, err, "the status of a problem is not the status of a line")
 	require.Contains(t, string(text), `{"status":"error","line":9,`)
 	require.Contains(t, string(text), `"outcome":"unknown","retryable":true`)
+}
+
+func encode(t testing.TB, document any) []byte {
+	t.Helper()
+	text, err := wire.Encode(document)
+	require.NoError(t, err)
+	return text
 }

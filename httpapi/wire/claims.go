@@ -33,17 +33,22 @@ func WorkerOf(member string) string {
 // ClaimRequest asks for events for one worker.
 type ClaimRequest struct {
 	// Member identifies the worker. A claim ends the previous one with this name: see [MemberOf].
-	Member string
+	Member string `json:"member"`
 	// Limit is the maximum number of events. The default is [oncelog.DefaultClaimEvents].
-	Limit int
+	Limit int `json:"limit,omitzero"`
 	// Wait is how long to wait if there are no events yet.
-	Wait time.Duration
+	Wait time.Duration `json:"wait,omitzero"`
 	// Ack, if set, is applied first. If that fails, nothing is claimed.
-	Ack *Ack
+	Ack *Ack `json:"ack,omitzero"`
 	// Dead asks for dead letters instead of new events, starting after the position After. A dead
 	// letter is removed when it's done, and kept when it fails again.
-	Dead  bool
-	After uint64
+	Dead  bool   `json:"dead,omitzero"`
+	After uint64 `json:"after,omitzero"`
+}
+
+// WholeSeconds rounds a [ClaimRequest.Wait] up, because the API takes no fractions.
+func WholeSeconds(wait time.Duration) time.Duration {
+	return (wait + time.Second - 1).Truncate(time.Second)
 }
 
 // Claimed contains the events that a worker has claimed. No other worker gets them until the lease
@@ -69,39 +74,39 @@ type Claimed struct {
 
 // Ack reports a worker's progress with its claim, and renews the lease.
 type Ack struct {
-	Claim uint64
+	Claim uint64 `json:"claim"`
 	// Through means that all events up to this position are done. Events lists single events that
 	// are done. An event that is done also settles all events before it in its lane.
-	Through uint64
-	Events  []uint64
+	Through uint64   `json:"through,omitzero"`
+	Events  []uint64 `json:"events,omitempty"`
 	// Failed lists events that aren't done, even if Through or Events includes them. Each must be
 	// the first unsettled event of its lane.
-	Failed []Failure
+	Failed []Failure `json:"failed,omitempty"`
 	// Release gives back the remaining events. That doesn't count as an attempt.
-	Release bool
+	Release bool `json:"release,omitzero"`
 	// Keep, unless it's empty, gives back all lanes except these. That changes the claim's number,
 	// see [Acked]. Keep requires the claim's Member, so that a retry can find the new number. Neither
 	// field is allowed in a [ClaimRequest].
-	Keep   []int
-	Member string
+	Keep   []int  `json:"keep,omitempty"`
+	Member string `json:"member,omitzero"`
 }
 
 // Failure describes an event that has failed.
 type Failure struct {
-	ID     uint64
-	Reason string
+	ID     uint64 `json:"id"`
+	Reason string `json:"reason,omitzero"`
 	// Retry and GiveUp are described at [oncelog.AttemptError].
-	Retry  *time.Duration
-	GiveUp bool
+	Retry  *time.Duration `json:"retry_seconds,omitzero"`
+	GiveUp bool           `json:"give_up,omitzero"`
 }
 
 // Acked is the response to an [Ack].
 type Acked struct {
 	// Claim is the number for the next ack. It only changes if [Ack.Keep] has given lanes back.
-	Claim uint64
+	Claim uint64 `json:"claim"`
 	// Left is how many events of the claim aren't settled yet. If it's 0, the claim has ended.
-	Left  int
-	Lease time.Duration
+	Left  int           `json:"left"`
+	Lease time.Duration `json:"lease_seconds"`
 }
 
 // Validate returns a [*oncelog.ValidationError] that lists the errors of all fields, or nil.

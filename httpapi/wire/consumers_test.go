@@ -27,24 +27,24 @@ func TestConsumerText(t *testing.T) {
 	}
 	const head = `{"name":"mailer","topics":["order"],"key":"event_id","lanes":16,"lease_seconds":30,"max_attempts":5,` +
 		`"done":54000,"lag":583,"oldest":"2025-12-19T07:44:40.185Z","dead":2`
-	text, err := wire.AppendConsumer(nil, &c)
+	text, err := wire.Encode(wire.WithClaims(c))
 	require.NoError(t, err)
 	require.JSONEq(t, head+`,"claims":[{"claim":912,"member":"host-1.7c1f","lanes":[0,3],"through":54200,"seconds_left":21.4}],
 		"failing":1,"failures":[{"id":7,"topic":"order","event_id":"A1","attempts":9,"reason":"away","failed_at":"2025-12-19T07:45:00Z","seconds_left":32}],
 		"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","next_due_at":"2025-12-20T07:00:00Z","paused_at":"2025-12-19T07:45:00Z","lag_is_partial":true,"selection":"5c","origin":"6b0e"}`, string(text))
-	got, err := wire.DecodeConsumer(text)
+	got, err := wire.Decode[oncelog.Consumer](text)
 	require.NoError(t, err)
 	require.Equal(t, c, got)
 
-	text, err = wire.AppendConsumers(nil, []oncelog.Consumer{c})
+	text, err = wire.Encode([]oncelog.Consumer{c})
 	require.NoError(t, err)
 	require.JSONEq(t, "["+head+`,"failing":1,"asked_at":"2025-12-19T07:45:00Z","last_done_at":"2025-12-19T07:44:58Z","next_due_at":"2025-12-20T07:00:00Z","paused_at":"2025-12-19T07:45:00Z","lag_is_partial":true,"selection":"5c","origin":"6b0e"}]`, string(text))
-	list, err := wire.DecodeConsumers(text)
+	list, err := wire.Decode[[]oncelog.Consumer](text)
 	require.NoError(t, err)
 	c.Claims, c.Failures = nil, nil
 	require.Equal(t, []oncelog.Consumer{c}, list)
 
-	text, err = wire.AppendConsumer(nil, &oncelog.Consumer{Name: "idle", Blocked: "dead letters"})
+	text, err = wire.Encode(wire.WithClaims(oncelog.Consumer{Name: "idle", Blocked: "dead letters"}))
 	require.NoError(t, err)
 	require.Contains(t, string(text), `{"name":"idle","topics":["*"],`)
 	require.Contains(t, string(text), `"oldest":null,"dead":0,"blocked":"dead letters","claims":[],`)
@@ -60,20 +60,20 @@ func TestConsumerRequests(t *testing.T) {
 			Topics: oncelog.TopicPatterns{"order", "pay*"}, Source: "shop", Key: "/payload/customer_id", Lanes: 16, After: 7, Lease: 30 * time.Second, MaxAttempts: 5,
 		},
 	} {
-		text, err := wire.AppendConsumerSettings(nil, &s)
+		text, err := wire.Encode(&s)
 		require.NoError(t, err)
 		require.Equal(t, want, string(text))
-		got, err := d.ConsumerSettings(text)
+		got, err := wire.DecodeRequest[oncelog.ConsumerSettings](&d, text)
 		require.NoError(t, err)
 		require.Equal(t, s, got)
 	}
 	for want, after := range map[string]uint64{`{"after":0}`: 0, `{"after":40000}`: 40000, `{"after":"last"}`: oncelog.Newest} {
-		text, err := wire.AppendSeek(nil, after)
+		text, err := wire.Encode(wire.SeekTo(after))
 		require.NoError(t, err)
 		require.Equal(t, want, string(text))
-		got, err := d.Seek(text)
+		got, err := wire.DecodeRequest[wire.Seek](&d, text)
 		require.NoError(t, err)
-		require.Equal(t, after, got)
+		require.EqualValues(t, after, *got.After)
 	}
 	atOnce, later := time.Duration(0), time.Minute
 	for want, a := range map[string]wire.Ack{
@@ -85,22 +85,22 @@ func TestConsumerRequests(t *testing.T) {
 			Failed: []wire.Failure{{ID: 54120, Reason: "timeout", Retry: &later}, {ID: 54121, Retry: &atOnce}, {ID: 54122, GiveUp: true}},
 		},
 	} {
-		text, err := wire.AppendAck(nil, &a)
+		text, err := wire.Encode(&a)
 		require.NoError(t, err)
 		require.Equal(t, want, string(text))
-		got, err := d.Ack(text)
+		got, err := wire.DecodeRequest[wire.Ack](&d, text)
 		require.NoError(t, err)
 		require.Equal(t, a, got)
 
 		r := wire.ClaimRequest{Member: "host-1.7c1f", Limit: 100, Wait: 20 * time.Second, Ack: &a}
-		text, err = wire.AppendClaimRequest(nil, &r)
+		text, err = wire.Encode(&r)
 		require.NoError(t, err)
 		require.Equal(t, `{"member":"host-1.7c1f","limit":100,"wait":20,"ack":`+want+`}`, string(text))
-		claim, err := d.ClaimRequest(text)
+		claim, err := wire.DecodeRequest[wire.ClaimRequest](&d, text)
 		require.NoError(t, err)
 		require.Equal(t, r, claim)
 	}
-	text, err := wire.AppendClaimRequest(nil, &wire.ClaimRequest{Member: "m", Wait: time.Millisecond})
+	text, err := wire.Encode(&wire.ClaimRequest{Member: "m", Wait: wire.WholeSeconds(time.Millisecond)})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"member":"m","wait":1}`, string(text))
 }
@@ -109,10 +109,13 @@ func TestConsumerRequests(t *testing.T) {
 func TestInvalidConsumerRequests(t *testing.T) {
 	t.Parallel()
 	var d wire.Decoder
-	settings := func(text string) error { _, err := d.ConsumerSettings([]byte(text)); return err }
-	seek := func(text string) error { _, err := d.Seek([]byte(text)); return err }
-	claim := func(text string) error { _, err := d.ClaimRequest([]byte(text)); return err }
-	ack := func(text string) error { _, err := d.Ack([]byte(text)); return err }
+	settings := func(text string) error {
+		_, err := wire.DecodeRequest[oncelog.ConsumerSettings](&d, []byte(text))
+		return err
+	}
+	seek := func(text string) error { _, err := wire.DecodeRequest[wire.Seek](&d, []byte(text)); return err }
+	claim := func(text string) error { _, err := wire.DecodeRequest[wire.ClaimRequest](&d, []byte(text)); return err }
+	ack := func(text string) error { _, err := wire.DecodeRequest[wire.Ack](&d, []byte(text)); return err }
 	for _, c := range []struct {
 		decode     func(string) error
 		text, want string
@@ -185,10 +188,10 @@ func TestClaimedText(t *testing.T) {
 	}
 
 	acked := wire.Acked{Claim: 912, Left: 12, Lease: 30 * time.Second}
-	text, err = wire.AppendAcked(nil, &acked)
+	text, err = wire.Encode(&acked)
 	require.NoError(t, err)
 	require.Equal(t, `{"claim":912,"left":12,"lease_seconds":30}`, string(text))
-	gotAcked, err := wire.DecodeAcked(text)
+	gotAcked, err := wire.Decode[wire.Acked](text)
 	require.NoError(t, err)
 	require.Equal(t, acked, gotAcked)
 }

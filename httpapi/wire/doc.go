@@ -18,8 +18,9 @@
 //   - Values may nest up to [oncelog.MaxPayloadDepth] levels, and memory stays within a small
 //     multiple of the text's length.
 //
-// Encoding appends to a []byte that the caller owns. Events are encoded and decoded without
-// reflection.
+// Most documents are types of package oncelog, whose tags give their JSON: see [Encode], [Decode] and
+// [DecodeRequest]. Events, receipts, claims and totals are frequent or large, so they have codecs without
+// reflection, which append to a []byte that the caller owns.
 //
 // The package does no I/O, except that totals are streamed, because they can have a million rows. It
 // uses HTTP only for the status codes of [Problem] and the parameters of URLs.

@@ -301,15 +301,15 @@ func TestTransfer(t *testing.T) {
 	t.Parallel()
 	var d wire.Decoder
 	for text, want := range map[string]string{"{}": "", `{"to":"n3"}`: "n3"} {
-		to, err := d.Transfer([]byte(text))
+		transfer, err := wire.DecodeRequest[wire.Transfer](&d, []byte(text))
 		require.NoError(t, err)
-		require.Equal(t, want, to)
+		require.Equal(t, want, transfer.To)
 	}
 	for text, want := range map[string]error{
 		`{"To":"n3"}`: oncelog.ErrInvalid, `{"to":3}`: oncelog.ErrInvalid, `{"to":""}`: oncelog.ErrInvalid,
 		`[]`: oncelog.ErrInvalid, `{"to":"a","to":"b"}`: wire.ErrNotJSON, `{`: wire.ErrNotJSON,
 	} {
-		_, err := d.Transfer([]byte(text))
+		_, err := wire.DecodeRequest[wire.Transfer](&d, []byte(text))
 		require.ErrorIs(t, err, want, text)
 	}
 }
@@ -318,7 +318,7 @@ func TestLeave(t *testing.T) {
 	t.Parallel()
 	var d wire.Decoder
 	for _, want := range []wire.Leave{{Node: "n3"}, {Node: "a \"name\"", Force: true}} {
-		got, err := d.Leave(wire.AppendLeave(nil, want))
+		got, err := wire.DecodeRequest[wire.Leave](&d, encode(t, want))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
@@ -327,7 +327,7 @@ func TestLeave(t *testing.T) {
 		`{"node":"n3","force":1}`: oncelog.ErrInvalid, `{"node":"n3","Force":true}`: oncelog.ErrInvalid,
 		`{"node":"a","node":"b"}`: wire.ErrNotJSON, `{"node":"n3","force":tru}`: wire.ErrNotJSON, `{`: wire.ErrNotJSON,
 	} {
-		_, err := d.Leave([]byte(text))
+		_, err := wire.DecodeRequest[wire.Leave](&d, []byte(text))
 		require.ErrorIs(t, err, want, text)
 	}
 }

@@ -21,7 +21,7 @@ func TestHistoryAndFrame(t *testing.T) {
 		{At: at, What: oncelog.NodeBack, Name: "n2"},
 		{At: at, What: oncelog.NodeLevel, Name: "n2"},
 	}}
-	text, err := wire.AppendHistory(nil, &h)
+	text, err := wire.Encode(&h)
 	require.NoError(t, err)
 	const sampleText = `{"second":1766000000,"commit":48112,"stored":1012,"duplicates":14,"p50":3.9,"p99":8.7,"leader":"n2"}`
 	require.JSONEq(t, `{"samples":[`+sampleText+`],"changes":[`+
@@ -30,11 +30,11 @@ func TestHistoryAndFrame(t *testing.T) {
 		`{"at":1766000008020,"what":"leads","from":"n1","to":"n3","why":"next","term":10},`+
 		`{"at":1766000008020,"what":"back","name":"n2","behind":0},`+
 		`{"at":1766000008020,"what":"level","name":"n2"}]}`, string(text))
-	again, err := wire.DecodeHistory(text)
+	again, err := wire.Decode[oncelog.History](text)
 	require.NoError(t, err)
 	require.Len(t, again.Samples, 1)
 	require.Equal(t, at.UTC(), again.Changes[0].At)
-	copied, err := wire.AppendHistory(nil, &again)
+	copied, err := wire.Encode(&again)
 	require.NoError(t, err)
 	require.Equal(t, string(text), string(copied), "nothing is lost when it is decoded")
 
@@ -43,25 +43,25 @@ func TestHistoryAndFrame(t *testing.T) {
 		Stats: oncelog.Stats{Unique: 7, Topics: []oncelog.TopicStats{{Topic: "order", Count: 7}}}, TopicCount: 1, Sample: sample, AgreedIndex: 48112, Differ: true,
 		Consumers: []oncelog.Consumer{{Name: "mailer", Lag: 7}}, ConsumerCount: 9,
 	}
-	text, err = wire.AppendFrame(nil, &f)
+	text, err = wire.Encode(&f)
 	require.NoError(t, err)
-	cluster, err := wire.AppendCluster(nil, &f.Cluster)
+	cluster, err := wire.Encode(&f.Cluster)
 	require.NoError(t, err)
-	stats, err := wire.AppendStats(nil, &f.Stats)
+	stats, err := wire.Encode(&f.Stats)
 	require.NoError(t, err)
-	consumers, err := wire.AppendConsumers(nil, f.Consumers)
+	consumers, err := wire.Encode(f.Consumers)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"at":1766000009000,"node":"n1","cluster":`+string(cluster)+`,"stats":`+string(stats)+`,"topics":1,"sample":`+sampleText+
 		`,"changes":[],"agreed_index":48112,"differences":0,"differ":true,"consumers":`+string(consumers)+`,"consumer_count":9}`, string(text))
-	decoded, err := wire.DecodeFrame(text)
+	decoded, err := wire.Decode[oncelog.Frame](text)
 	require.NoError(t, err)
 	require.Equal(t, "n3", decoded.Cluster.Leader)
 	require.EqualValues(t, 7, decoded.Stats.Unique)
-	copied, err = wire.AppendFrame(nil, &decoded)
+	copied, err = wire.Encode(&decoded)
 	require.NoError(t, err)
 	require.Equal(t, string(text), string(copied))
 
-	text, err = wire.AppendHistory(nil, &oncelog.History{})
+	text, err = wire.Encode(&oncelog.History{})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"samples":[],"changes":[]}`, string(text))
 }

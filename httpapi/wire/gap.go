@@ -19,7 +19,7 @@ func AppendGap(dst []byte, e *oncelog.TrimmedError) []byte {
 
 // DecodeGap decodes the text written by AppendGap.
 func DecodeGap(text []byte) (*oncelog.TrimmedError, error) {
-	doc, err := decode[gapDocument](text)
+	doc, err := Decode[gapDocument](text)
 	if err != nil {
 		return nil, err
 	}

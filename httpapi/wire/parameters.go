@@ -80,3 +80,8 @@ func (p parameters) set(given bool, name, value string) {
 }
 
 func numberText(n uint64) string { return strconv.FormatUint(n, 10) }
+
+// SpacedLines is the media type for one JSON value per line if the client ignores white space, even
+// after the last line. A node then sends spaces while it searches, so that the client doesn't
+// consider it silent.
+const SpacedLines = "application/x-ndjson; spaces=yes"

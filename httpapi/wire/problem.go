@@ -273,12 +273,6 @@ type problemMembers struct {
 	Rest jsontext.Value `json:",embed"`
 }
 
-type faultDocument struct {
-	Pointer string `json:"pointer"`
-	Detail  string `json:"detail"`
-	Code    string `json:"code,omitzero"`
-}
-
 func (p *Problem) members() problemMembers {
 	m := problemMembers{
 		Type: "about:blank", Title: http.StatusText(p.Status), Detail: p.Detail, Code: p.Code, Instance: p.Instance,
@@ -349,7 +343,7 @@ func AppendInvalidLine(dst []byte, line int, faults []oncelog.FieldError) []byte
 
 // DecodeProblem decodes a problem document.
 func DecodeProblem(text []byte) (*Problem, error) {
-	doc, err := decode[problemDocument](text)
+	doc, err := Decode[problemDocument](text)
 	if err != nil {
 		return nil, err
 	}

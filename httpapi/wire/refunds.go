@@ -3,29 +3,51 @@ package wire
 import (
 	"fmt"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
 )
 
+// keyDocument is an [oncelog.Key]. Receipts embed that type, so it has no tags.
+type keyDocument struct {
+	Topic   string `json:"topic"`
+	EventID string `json:"event_id"`
+}
+
 type refundDocument struct {
-	Topic   requiredText `json:"topic"`
-	EventID string       `json:"event_id"`
-	To      string       `json:"to,omitempty"`
-	DryRun  bool         `json:"dry_run,omitzero"`
+	keyDocument
+	To     string `json:"to,omitempty"`
+	DryRun bool   `json:"dry_run,omitzero"`
+}
+
+func newRefundDocument(r *oncelog.Refund) refundDocument {
+	return refundDocument{keyDocument(r.Key), r.To, r.DryRun}
+}
+
+func (doc *refundDocument) refund() oncelog.Refund {
+	return oncelog.Refund{Key: oncelog.Key(doc.keyDocument), To: doc.To, DryRun: doc.DryRun}
 }
 
 type refundBatchDocument struct {
-	Events []originalDocument `json:"events"`
-	To     string             `json:"to,omitempty"`
-	DryRun bool               `json:"dry_run,omitzero"`
+	Events []keyDocument `json:"events"`
+	To     string        `json:"to,omitempty"`
+	DryRun bool          `json:"dry_run,omitzero"`
 }
 
-type originalDocument struct {
-	Topic   requiredText `json:"topic"`
-	EventID string       `json:"event_id"`
-	strict
+func newRefundBatchDocument(b *oncelog.RefundBatch) refundBatchDocument {
+	doc := refundBatchDocument{To: b.To, DryRun: b.DryRun}
+	for _, key := range b.Keys {
+		doc.Events = append(doc.Events, keyDocument(key))
+	}
+	return doc
+}
+
+func (doc *refundBatchDocument) batch() oncelog.RefundBatch {
+	b := oncelog.RefundBatch{To: doc.To, DryRun: doc.DryRun}
+	for _, key := range doc.Events {
+		b.Keys = append(b.Keys, oncelog.Key(key))
+	}
+	return b
 }
 
 type refundReceiptDocument struct {
@@ -37,49 +59,6 @@ type refundReceiptDocument struct {
 	Warnings     []oncelog.Warning `json:"warnings,omitempty"`
 	StillCharged []string          `json:"still_charged,omitempty"`
 	Erased       bool              `json:"erased,omitzero"`
-}
-
-// AppendRefund appends the body of the request to refund an event.
-func AppendRefund(dst []byte, r oncelog.Refund) ([]byte, error) {
-	return appendDocument(dst, refundDocument{requiredText(r.Topic), r.EventID, r.To, r.DryRun})
-}
-
-// Refund decodes the body of the request to refund an event, as strictly as events.
-func (d *Decoder) Refund(text []byte) (r oncelog.Refund, err error) {
-	var doc struct {
-		refundDocument
-		strict
-	}
-	err = d.request("refund", text, &doc, func() error {
-		r = oncelog.Refund{Key: oncelog.Key{Topic: string(doc.Topic), EventID: doc.EventID}, To: doc.To, DryRun: doc.DryRun}
-		return r.Validate()
-	})
-	return r, err
-}
-
-// AppendRefundBatch appends the body of the request to refund several events.
-func AppendRefundBatch(dst []byte, b oncelog.RefundBatch) ([]byte, error) {
-	doc := refundBatchDocument{To: b.To, DryRun: b.DryRun}
-	for _, key := range b.Keys {
-		doc.Events = append(doc.Events, originalDocument{Topic: requiredText(key.Topic), EventID: key.EventID})
-	}
-	return appendDocument(dst, doc)
-}
-
-// RefundBatch decodes the text written by [AppendRefundBatch], as strictly as events.
-func (d *Decoder) RefundBatch(text []byte) (b oncelog.RefundBatch, err error) {
-	var doc struct {
-		refundBatchDocument
-		strict
-	}
-	err = d.request("batch of refunds", text, &doc, func() error {
-		b = oncelog.RefundBatch{To: doc.To, DryRun: doc.DryRun}
-		for _, e := range doc.Events {
-			b.Keys = append(b.Keys, oncelog.Key{Topic: string(e.Topic), EventID: e.EventID})
-		}
-		return b.Validate()
-	})
-	return b, err
 }
 
 // AppendRefundResults appends the response to a batch of refunds. Each result is the response that its refund would have
@@ -101,7 +80,7 @@ func AppendRefundResults(dst []byte, results []oncelog.RefundResult) (_ []byte, 
 
 // DecodeRefundResults decodes the text written by [AppendRefundResults]. The error of each result is a [*Problem].
 func DecodeRefundResults(text []byte) ([]oncelog.RefundResult, error) {
-	doc, err := decode[struct {
+	doc, err := Decode[struct {
 		Results []jsontext.Value `json:"results"`
 	}](text)
 	if err != nil {
@@ -123,13 +102,13 @@ func DecodeRefundResults(text []byte) ([]oncelog.RefundResult, error) {
 // AppendRefundReceipt appends the response to the request to refund an event.
 func AppendRefundReceipt(dst []byte, r oncelog.RefundReceipt) ([]byte, error) {
 	doc := refundReceiptDocument{r.Status.String(), r.Topic, r.EventID, r.ID, r.Amounts, r.Warnings, r.StillCharged, r.Erased}
-	text, err := json.Marshal(doc, forms, json.Deterministic(true))
+	text, err := Encode(doc)
 	return append(dst, text...), err
 }
 
 // DecodeRefundReceipt decodes the text written by AppendRefundReceipt.
 func DecodeRefundReceipt(text []byte) (oncelog.RefundReceipt, error) {
-	doc, err := decode[refundReceiptDocument](text)
+	doc, err := Decode[refundReceiptDocument](text)
 	if err != nil {
 		return oncelog.RefundReceipt{}, err
 	}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"strconv"
-	"time"
+	"strings"
+	"sync"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -15,65 +15,74 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// SpacedLines is the media type for one JSON value per line if the client ignores white space, even
-// after the last line. A node then sends spaces while it searches, so that the client doesn't
-// consider it silent.
-const SpacedLines = "application/x-ndjson; spaces=yes"
+// These requests have rules of their own. Each constant is the request's name in errors.
+const (
+	whatErasure = "erasure"
+	whatRule    = "retention rule"
+	whatLoss    = "loss"
+)
 
-// strict is embedded in requests whose unknown fields are errors.
-type strict struct {
-	Unknown map[string]unwanted `json:",embed"`
-}
-
-// unwanted is the value of an unknown field.
-type unwanted struct{}
-
-// UnmarshalJSON implements [json.Unmarshaler].
-func (*unwanted) UnmarshalJSON([]byte) error { return errors.New("is not a field of this request") }
-
-// maxElements limits each array in a request, so that a small compressed body can't fill the
-// memory. Some arrays have a lower limit, which Validate checks.
-func (d *Decoder) maxElements() int64 {
-	if d.errors.what == whatErasure {
-		return oncelog.MaxErasureIDs
+// DecodeRequest decodes the body of a request without events, as strictly as events, and validates it. Unknown fields
+// are errors. A type of this package needs no case here, unless errors should call it something other than "request".
+func DecodeRequest[T any](d *Decoder, text []byte) (request T, err error) {
+	switch any(request).(type) {
+	case Transfer, Unfence, LostReply, oncelog.ConsumerSettings:
+		if len(text) == 0 { // All their fields are optional.
+			return request, nil
+		}
 	}
-	return oncelog.MaxClaimEvents
+	err = d.anyRequest(text, &request)
+	return request, err
 }
 
-// numberLimits has the smallest and the largest value of numbers in requests. All other numbers
-// must be at least 1.
-var numberLimits = map[string][2]uint64{
-	"after":             {0, math.MaxUint64 - 1},
-	"delay_seconds":     {0, uint64(oncelog.MaxDelay / time.Second)},
-	"keep_keys_seconds": {uint64(oncelog.MinKeepKeys / time.Second), uint64(math.MaxInt64 / time.Second)},
-	"lanes":             {1, oncelog.MaxLanes},
-	"lease_seconds":     {1, uint64(oncelog.MaxLease / time.Second)},
-	"limit":             {1, oncelog.MaxClaimEvents},
-	"max_age_seconds":   {1, uint64(math.MaxInt64 / time.Second)},
-	"max_attempts":      {0, oncelog.MaxAttempts},
-	"rate":              {0, math.MaxInt},
-	"retry_seconds":     {0, uint64(oncelog.MaxRetryPause / time.Second)},
-	"through":           {0, math.MaxUint64},
-	"wait":              {0, uint64(oncelog.MaxClaimWait / time.Second)},
+func (d *Decoder) anyRequest(text []byte, request any) error {
+	switch r := request.(type) {
+	case *oncelog.ConsumerSettings:
+		return convertedRequest(d, "consumer", text, r, (*settingsDocument).settings, r.Validate)
+	case *oncelog.Refund:
+		return convertedRequest(d, "refund", text, r, (*refundDocument).refund, r.Validate)
+	case *oncelog.RefundBatch:
+		return convertedRequest(d, "batch of refunds", text, r, (*refundBatchDocument).batch, r.Validate)
+	case *oncelog.Thresholds:
+		return d.thresholds(text, r)
+	case *oncelog.RetentionRule:
+		return d.request(whatRule, text, r, func() error {
+			d.errors.check(!r.Resting, "/resting", "can't be set: a rule that is set does not rest; leave it out")
+			return r.Validate()
+		})
+	case *oncelog.Erasure:
+		return d.request(whatErasure, text, r, r.Validate)
+	case *ClaimRequest:
+		return d.request("claim", text, r, r.Validate)
+	case *Ack:
+		return d.request("acknowledgment", text, r, r.Validate)
+	case *oncelog.Meter, *Keep: // The node validates a meter and its changes.
+		return d.request("meter", text, r, nil)
+	case *oncelog.MeterChange:
+		return d.request("change of a meter", text, r, nil)
+	case *Seek:
+		return d.request("position", text, r, nil)
+	case *LostReply:
+		return d.request(whatLoss, text, r, nil)
+	}
+	return d.request("request", text, request, nil)
 }
 
-// emptyFaults has the errors of fields that can be left out, but not be empty.
-var emptyFaults = map[string]error{
-	"key":    errors.New("must not be empty"),
-	"log":    errors.New("must not be empty"),
-	"member": errors.New("must not be empty"),
-	"node":   errors.New("must not be empty"),
-	"source": errors.New("must not be empty"),
-	"sum":    errors.New("must not be empty; leave it out to only count"),
-	"window": errors.New("must not be empty; leave it out for one total for all time"),
-	"zone":   errors.New("must not be empty; leave it out for UTC"),
-	"to":     errors.New("must not be empty"),
-	"topic":  errors.New("must not be empty; leave it out for all topics that have no rule of their own"),
+// convertedRequest is [Decoder.request] for a type whose JSON has other fields, which the type D declares.
+func convertedRequest[T, D any](d *Decoder, what string, text []byte, r *T, value func(*D) T, validate func() error) error {
+	var doc D
+	return d.request(what, text, &doc, func() error {
+		*r = value(&doc)
+		return validate()
+	})
 }
 
-// request decodes the body of a request into doc, a pointer to a struct, and then calls check. what
-// is the name of the request in errors.
-func (d *Decoder) request(what string, text []byte, doc any, check func() error) error {
+// A checker is a request of this package that adds its own errors to a list.
+type checker interface{ check(*errorList) }
+
+// request decodes the body of a request into doc, a pointer to a struct, and then validates it. what
+// is the name of the request in errors. validate may be nil.
+func (d *Decoder) request(what string, text []byte, doc any, validate func() error) error {
 	if d.requests == nil {
 		d.requests = json.WithUnmarshalers(json.UnmarshalFromFunc(d.requestValue))
 	}
@@ -87,7 +96,16 @@ func (d *Decoder) request(what string, text []byte, doc any, check func() error)
 		})
 		return cmp.Or(explained, err)
 	}
-	if invalid := (*oncelog.ValidationError)(nil); len(d.errors.fields) == 0 && errors.As(check(), &invalid) {
+	if len(d.errors.fields) > 0 {
+		return d.errors.err()
+	}
+	if c, ok := doc.(checker); ok {
+		c.check(&d.errors)
+	}
+	if validate == nil {
+		return d.errors.err()
+	}
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](validate()); ok {
 		for _, f := range invalid.Fields {
 			d.errors.addAt(f.Pointer, f.Detail)
 		}
@@ -95,21 +113,25 @@ func (d *Decoder) request(what string, text []byte, doc any, check func() error)
 	return d.errors.err()
 }
 
-// requestValue decodes the next value of a request into v. It leaves objects and arrays to package
+// requestValue decodes the next value of a request into v. It leaves pointers and arrays to package
 // json, which calls it again for each value in them. Package json would only return the first
 // error, so requestValue records the errors and continues.
 func (d *Decoder) requestValue(dec *jsontext.Decoder, v any) error {
 	parent, index := dec.StackIndex(dec.StackDepth())
 	inArray := parent == jsontext.KindBeginArray
 	t, next := reflect.TypeOf(v).Elem(), dec.PeekKind()
+	if lane, ok := v.(*int); ok && inArray { // No other array has ints.
+		v = (*laneNumber)(lane)
+	}
 	own, isOwn := v.(json.Unmarshaler)
 	switch {
 	case inArray && index == d.maxElements():
 		d.errors.addAt(string(dec.StackPointer().Parent()), fmt.Sprintf("must have at most %d elements", index))
 		return errStop
 	case isOwn:
+	case t.Kind() == reflect.Struct && next == jsontext.KindBeginObject:
+		return d.requestObject(dec, reflect.ValueOf(v).Elem())
 	case t.Kind() == reflect.Pointer && next != jsontext.KindNull,
-		t.Kind() == reflect.Struct && next == jsontext.KindBeginObject,
 		t.Kind() == reflect.Slice && next == jsontext.KindBeginArray:
 		return errors.ErrUnsupported
 	}
@@ -124,7 +146,7 @@ func (d *Decoder) requestValue(dec *jsontext.Decoder, v any) error {
 	if isOwn {
 		err = own.UnmarshalJSON(value)
 	} else {
-		err = decodeField(name, value, t, v)
+		err = d.decodeField(name, value, t, v)
 	}
 	if err != nil {
 		at := dec.StackPointer()
@@ -140,9 +162,61 @@ func (d *Decoder) requestValue(dec *jsontext.Decoder, v any) error {
 	return nil
 }
 
+// requestObject decodes the next object of a request into a struct.
+func (d *Decoder) requestObject(dec *jsontext.Decoder, object reflect.Value) error {
+	if _, err := dec.ReadToken(); err != nil {
+		return err
+	}
+	for {
+		name, err := dec.ReadToken()
+		if err != nil || name.Kind() == jsontext.KindEndObject {
+			return err
+		}
+		if err := json.UnmarshalDecode(dec, d.fieldOf(object, name.String())); err != nil {
+			return err
+		}
+	}
+}
+
+// fieldOf returns where the value of an object's field goes.
+func (d *Decoder) fieldOf(object reflect.Value, name string) any {
+	fault := misplaced[object.Type()][name]
+	if index, ok := indexesOf(object.Type())[name]; ok && fault == "" {
+		return object.FieldByIndex(index).Addr().Interface()
+	}
+	if d.errors.what == whatLoss { // This request has always ignored unknown fields.
+		return new(jsontext.Value)
+	}
+	return &unwanted{cmp.Or(fault, foreignField)}
+}
+
+// indexes caches the results of indexesOf.
+var indexes sync.Map
+
+// indexesOf returns the fields of a struct by their names in JSON, including those of embedded structs.
+func indexesOf(t reflect.Type) map[string][]int {
+	if known, ok := indexes.Load(t); ok {
+		return known.(map[string][]int)
+	}
+	byName := make(map[string][]int)
+	for _, field := range reflect.VisibleFields(t) {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
+			byName[name] = field.Index
+		}
+	}
+	indexes.Store(t, byName)
+	return byName
+}
+
+// unwanted is the value of a field that a request can't have.
+type unwanted struct{ fault string }
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (u *unwanted) UnmarshalJSON([]byte) error { return errors.New(u.fault) }
+
 // decodeField checks a field's value, and decodes it into v, which points to a value of type t.
-func decodeField(name string, value jsontext.Value, t reflect.Type, v any) (err error) {
-	if err := checkValue(name, value, t); err != nil {
+func (d *Decoder) decodeField(name string, value jsontext.Value, t reflect.Type, v any) (err error) {
+	if err := d.checkValue(name, value, t); err != nil {
 		return err
 	}
 	if id, isID := v.(*uint64); isID {
@@ -151,46 +225,3 @@ func decodeField(name string, value jsontext.Value, t reflect.Type, v any) (err 
 	}
 	return json.Unmarshal(value, v, forms)
 }
-
-// checkValue returns an error if a field can't have a value. name is "" for an element of an array.
-// t is the type that the value is decoded into.
-func checkValue(name string, value jsontext.Value, t reflect.Type) error {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	switch kind := value.Kind(); t.Kind() {
-	case reflect.Struct:
-		return errors.New("must be a JSON object")
-	case reflect.Slice:
-		if t.Elem().Kind() == reflect.String {
-			return errors.New("must be an array of strings")
-		}
-		return errors.New("must be an array")
-	case reflect.Bool:
-		if kind != jsontext.KindTrue && kind != jsontext.KindFalse {
-			return errors.New("must be true or false")
-		}
-	case reflect.String:
-		if kind != jsontext.KindString {
-			return errors.New("must be a string")
-		}
-		if string(value) == `""` && t != reflect.TypeFor[requiredText]() {
-			return emptyFaults[name]
-		}
-	default:
-		if !isDigit(value[0]) {
-			return errors.New("must be a whole number")
-		}
-		limits, ok := numberLimits[name]
-		if !ok {
-			limits = [2]uint64{1, math.MaxUint64}
-		}
-		if n, err := strconv.ParseUint(string(value), 10, 64); err != nil || n < limits[0] || n > limits[1] {
-			return fmt.Errorf("must be a whole number from %d to %d", limits[0], limits[1])
-		}
-	}
-	return nil
-}
-
-// requiredText is a field that can't be left out, so the advice in emptyFaults doesn't apply to it.
-type requiredText string

@@ -6,26 +6,18 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// AppendThresholds appends the body of the request to set a meter's thresholds.
-func AppendThresholds(dst []byte, t oncelog.Thresholds) ([]byte, error) {
-	return appendDocument(dst, t)
-}
-
-// Thresholds decodes the text written by AppendThresholds, as strictly as events. The caller must validate the result.
-func (d *Decoder) Thresholds(text []byte) (oncelog.Thresholds, error) {
+// thresholds decodes a meter's thresholds, whose numbers can have quotes. Only a node can validate them.
+func (d *Decoder) thresholds(text []byte, t *oncelog.Thresholds) error {
 	var doc struct {
-		Notices string      `json:"notices"`
+		oncelog.Thresholds
 		Percent []threshold `json:"percent"`
 		Total   []threshold `json:"total"`
 		Balance []threshold `json:"balance"`
-		Of      string      `json:"of"`
-		strict
 	}
-	err := d.request("set of thresholds", text, &doc, func() error { return nil })
-	return oncelog.Thresholds{
-		Notices: doc.Notices, Of: doc.Of,
-		Percent: thresholdTexts(doc.Percent), Total: thresholdTexts(doc.Total), Balance: thresholdTexts(doc.Balance),
-	}, err
+	err := d.request("set of thresholds", text, &doc, nil)
+	*t = doc.Thresholds
+	t.Percent, t.Total, t.Balance = thresholdTexts(doc.Percent), thresholdTexts(doc.Total), thresholdTexts(doc.Balance)
+	return err
 }
 
 // threshold is a number, with or without quotes. Any other value is kept as JSON, for the error of the validation.

@@ -26,25 +26,12 @@ type RevokedToken struct {
 	Pending []string `json:"pending"`
 }
 
-// tokenDocument is a token in a list.
-type tokenDocument struct {
-	ID              string `json:"id"`
-	access.Settings `json:",inline"`
-	Created         time.Time `json:"created"`
-}
-
-// AppendTokenSettings appends the body of the request to create a token.
-func AppendTokenSettings(dst []byte, s *access.Settings) ([]byte, error) {
-	return appendDocument(dst, s)
-}
-
 // TokenSettings decodes the body of the request to create a token, as strictly as events. By
 // default, the token may use all topics, and is valid for [access.Lifetime].
 func (d *Decoder) TokenSettings(text []byte, now time.Time) (access.Settings, error) {
 	var doc struct {
 		access.Settings
 		Expires expiry `json:"expires"`
-		strict
 	}
 	doc.Topics = oncelog.TopicPatterns{"*"}
 	doc.Expires.Time = now.Add(access.Lifetime).UTC().Truncate(time.Second)
@@ -69,23 +56,3 @@ func (e *expiry) UnmarshalJSON(value []byte) (err error) {
 	}
 	return err
 }
-
-// AppendNewToken appends the response to the request to create a token.
-func AppendNewToken(dst []byte, t *NewToken) ([]byte, error) { return appendDocument(dst, t) }
-
-// DecodeNewToken decodes the text written by AppendNewToken.
-func DecodeNewToken(text []byte) (NewToken, error) { return decode[NewToken](text) }
-
-// AppendRevokedToken appends the response to the request to revoke a token.
-func AppendRevokedToken(dst []byte, t *RevokedToken) ([]byte, error) { return appendDocument(dst, t) }
-
-// DecodeRevokedToken decodes the text written by AppendRevokedToken.
-func DecodeRevokedToken(text []byte) (RevokedToken, error) { return decode[RevokedToken](text) }
-
-// AppendTokens appends a list of tokens.
-func AppendTokens(dst []byte, tokens []access.Token) ([]byte, error) {
-	return appendDocument(dst, tokens)
-}
-
-// DecodeTokens decodes the text written by AppendTokens.
-func DecodeTokens(text []byte) ([]access.Token, error) { return decode[[]access.Token](text) }

@@ -32,12 +32,6 @@ type totalsDocument struct {
 	MissingColumns []string `json:"missing_columns"`
 }
 
-type skippedDocument struct {
-	Field   string `json:"field"`
-	Count   uint64 `json:"count"`
-	FirstID uint64 `json:"first_id"`
-}
-
 // WriteTotals writes the response to an aggregation. It takes the rows from rows instead of t.Rows,
 // and calls w.Write once for each.
 func WriteTotals(w io.Writer, a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row]) error {

@@ -9,11 +9,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// inMilliseconds is a document that the web page computes with: its durations are milliseconds, and
-// its times are milliseconds since 1970. All other documents have seconds, and times in RFC 3339. A
-// document inside another one keeps its own unit.
-type inMilliseconds interface{ inMilliseconds() }
-
 // timeForms returns the forms of times and durations in a document with this unit.
 func timeForms(unit time.Duration) []form {
 	marshalTime := func(e *jsontext.Encoder, t *time.Time) error {

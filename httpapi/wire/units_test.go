@@ -20,7 +20,7 @@ func TestEachDocumentKeepsItsUnitInsideAnother(t *testing.T) {
 			LostChanges: []oncelog.LostChange{{At: at, Text: "erase"}},
 		},
 	}
-	text, err := AppendFrame(nil, &frame)
+	text, err := Encode(&frame)
 	require.NoError(t, err)
 	for _, want := range []string{
 		`{"at":2000,`, `"token_expires_at":2000`, `"certificate_expires_at":2000`, `"at":2000,"text"`, `"p50":1000`,
@@ -28,7 +28,7 @@ func TestEachDocumentKeepsItsUnitInsideAnother(t *testing.T) {
 	} {
 		require.Contains(t, string(text), want)
 	}
-	decoded, err := DecodeFrame(text)
+	decoded, err := Decode[oncelog.Frame](text)
 	require.NoError(t, err)
 	require.Equal(t, frame.Stats.Uptime, decoded.Stats.Uptime)
 	require.Equal(t, frame.Sample, decoded.Sample)

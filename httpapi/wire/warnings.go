@@ -11,14 +11,6 @@ import (
 // warnings lacks it.
 const WarningsHeader = "Oncelog-Warnings"
 
-// warningDocument is [oncelog.Warning] in JSON.
-type warningDocument struct {
-	Code      oncelog.WarningCode `json:"code"`
-	Parameter string              `json:"parameter,omitempty"`
-	Value     string              `json:"value,omitempty"`
-	Detail    string              `json:"detail"`
-}
-
 // By default, nginx fails a response whose headers together exceed 4 KiB.
 const (
 	warningsHeaderBytes = 2000
@@ -52,7 +44,7 @@ func shorten(text string, most int) string {
 // WarningsOf returns the warnings in the header of a response.
 func WarningsOf(h http.Header) (warnings []oncelog.Warning) {
 	if text := h.Get(WarningsHeader); text != "" {
-		warnings, _ = decode[[]oncelog.Warning]([]byte(text)) // a garbled warning isn't worth failing a read
+		warnings, _ = Decode[[]oncelog.Warning]([]byte(text)) // a garbled warning isn't worth failing a read
 	}
 	return warnings
 }

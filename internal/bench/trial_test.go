@@ -129,9 +129,9 @@ func TestATrialWaitsForALeader(t *testing.T) {
 	require.NoError(t, c.Nodes()[0].Start())
 	var asked atomic.Int64
 	nodetest.Serve(t, c.Nodes()[0].Addresses().HTTP, func(w http.ResponseWriter, r *http.Request) {
-		text, err := wire.AppendCluster(nil, &oncelog.Cluster{Leader: "n1"})
+		text, err := wire.Encode(&oncelog.Cluster{Leader: "n1"})
 		if r.URL.Path == "/stats" {
-			text, err = wire.AppendStats(nil, &oncelog.Stats{Term: 7})
+			text, err = wire.Encode(&oncelog.Stats{Term: 7})
 			if asked.Add(1) == 1 {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return

@@ -162,7 +162,7 @@ func (w *teamWorker) RoundTrip(r *http.Request) (*http.Response, error) {
 func (tm *team) serve(r *http.Request) (text []byte, claimed wire.Claimed, err error) {
 	if r.Method == http.MethodGet {
 		s := tm.FSM.Consumers().Find("c").Settings
-		text, err = wire.AppendConsumer(nil, &oncelog.Consumer{Name: "c", ConsumerSettings: s, Selection: selectionText(&s)})
+		text, err = wire.Encode(&oncelog.Consumer{Name: "c", ConsumerSettings: s, Selection: selectionText(&s)})
 		return text, claimed, err
 	}
 	body, err := io.ReadAll(r.Body)
@@ -190,5 +190,5 @@ func (tm *team) serveAck(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.AppendAcked(nil, &acked)
+	return wire.Encode(&acked)
 }

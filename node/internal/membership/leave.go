@@ -27,10 +27,16 @@ type LeaveRequest struct {
 	Force bool `json:"force"`
 }
 
+// Departure is an [oncelog.Departure] between nodes, where its fields have their Go names.
+type Departure struct {
+	Name, ID                 string
+	Voters, FailureTolerance int
+}
+
 // LeaveReply is the leader's response. Exactly one of its fields is set.
 type LeaveReply struct {
 	// Departed is the node that was removed, now or earlier.
-	Departed oncelog.Departure `json:"departed"`
+	Departed Departure `json:"departed"`
 	// Leads means that the node is the leader, which must transfer leadership first.
 	Leads bool `json:"leads"`
 	// Unknown explains why no node was found, and Refused why the node wasn't removed.
@@ -181,8 +187,8 @@ func (c *Cluster) findLeft(node string, matches func(raft.Server) bool) (raft.Se
 	return raft.Server{}, fmt.Errorf("no node of the cluster has the name or the id %s", node)
 }
 
-func departure(s raft.Server, remaining quorum) oncelog.Departure {
-	return oncelog.Departure{
+func departure(s raft.Server, remaining quorum) Departure {
+	return Departure{
 		Name: transport.NameIn(s.Address), ID: string(s.ID),
 		Voters: remaining.voters, FailureTolerance: remaining.tolerance(),
 	}

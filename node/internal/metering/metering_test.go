@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
@@ -47,7 +48,7 @@ func newLagging(t *testing.T) *lagging {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &lagging{t: t}
-	n.Service = &Service{Store: s, Runner: aggregate.NewRunner(s), Node: n, Clock: time.Now, AgreedTime: time.Now, Cluster: &part.Funcs{
+	n.Service = &Service{Store: s, Runner: aggregate.NewRunner(s), Node: n, Clock: time.Now, AgreedTime: time.Now, LogID: func() uuid.UUID { return uuid.Nil }, Cluster: &part.Funcs{
 		CatchUpFunc:      n.catchUp,
 		ProposeFunc:      func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },
 		AwaitMembersFunc: func(context.Context) []string { n.awaited++; return nil },

@@ -15,7 +15,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// ReadStatement is like [Service.ReadMeter] for a month of a balance.
+// ReadStatement is like [Service.ReadMeter] for a month of a balance. It yields the rows of all groups that Where
+// selects, and leaves Debtors, Top and Totals to the caller.
 func (s *Service) ReadStatement(
 	ctx context.Context, name string, c oncelog.Consistency,
 	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
@@ -52,7 +53,7 @@ func (s *Service) readStatement(
 	finish := func(p meter.Progress, rows iter.Seq[oncelog.StatementRow]) error {
 		return use(oncelog.Statement{
 			Month: month.String(), Zone: m.Zone, Closed: isClosed || p.Month > month,
-			After: p.LastBefore(month), Through: p.LastBefore(month + 1),
+			After: p.LastBefore(month), Through: p.LastBefore(month + 1), Log: s.LogID().String(),
 		}, rows)
 	}
 	return s.Runner.RunStatement(ctx, m.Meter, &selection, month, s.now(), finish)
@@ -123,7 +124,10 @@ func (s *Service) readHistory(
 	case q.Limit < 0:
 		return &query.Error{Parameter: "limit", Value: strconv.Itoa(q.Limit), Detail: "it can't be negative"}
 	}
-	return s.Runner.RunHistory(ctx, m.Meter, &selection, q, use)
+	return s.Runner.RunHistory(ctx, m.Meter, &selection, q, func(h oncelog.BalanceHistory) error {
+		h.Log = s.LogID().String()
+		return use(h)
+	})
 }
 
 // selectAccounts parses the conditions of a statement or a history, if the meter can provide these.

@@ -16,7 +16,7 @@ import (
 
 // ReadMeter reads rows of a meter. plan receives the meter and its zone, and returns the query, so a
 // caller can check permissions and parse times for the very meter that is read. use receives the totals
-// without their Log and Rows, and the rows.
+// without their Rows, and the rows.
 func (s *Service) ReadMeter(
 	ctx context.Context, name string, c oncelog.Consistency,
 	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
@@ -56,6 +56,7 @@ func (s *Service) readMeter(
 	selection.Now = now
 	selection.FillUntil(now)
 	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		t.Log = s.LogID().String()
 		t.Warnings = append(t.Warnings, query.LastSecondWarnings(q.Since, q.Until, m.Zone)...)
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))

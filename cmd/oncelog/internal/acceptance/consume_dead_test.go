@@ -48,9 +48,9 @@ func (d *deadLetters) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if string(body) != "{}" {
 			d.t.Errorf("the settings would change: %s", body)
 		}
-		text, err = wire.AppendConsumer(nil, &state)
+		text, err = wire.Encode(wire.WithClaims(state))
 	case "GET /consumers/mailer":
-		text, err = wire.AppendConsumer(nil, &state)
+		text, err = wire.Encode(wire.WithClaims(state))
 	case "POST /consumers/mailer/claim":
 		var request struct{ Ack ack }
 		err = json.Unmarshal(body, &request)
@@ -60,7 +60,7 @@ func (d *deadLetters) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var request ack
 		err = json.Unmarshal(body, &request)
 		d.settle(request)
-		text, _ = wire.AppendAcked(nil, &wire.Acked{Claim: d.claim, Lease: time.Minute})
+		text, _ = wire.Encode(&wire.Acked{Claim: d.claim, Lease: time.Minute})
 	default:
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusNotFound)

@@ -78,7 +78,7 @@ func TestStatusAddsUpTheConflictsOfAllNodes(t *testing.T) {
 // fakeNode responds to GET /cluster, and returns its URL.
 func fakeNode(t *testing.T, view *oncelog.Cluster) string {
 	t.Helper()
-	text, err := wire.AppendCluster(nil, view)
+	text, err := wire.Encode(view)
 	require.NoError(t, err)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(text) }))
 	t.Cleanup(node.Close)

@@ -65,7 +65,7 @@ func TestTheLoadMayEndBeforeTheNextLeaderIsKnown(t *testing.T) {
 		nodetest.Serve(t, n.Addresses().HTTP, func(w http.ResponseWriter, _ *http.Request) {
 			publish(o.Workload.Events)
 			end(errLoadOver)
-			text, err := wire.AppendCluster(nil, &oncelog.Cluster{Leader: "n2"})
+			text, err := wire.Encode(&oncelog.Cluster{Leader: "n2"})
 			assert.NoError(t, err)
 			_, _ = w.Write(text)
 		})

@@ -35,7 +35,7 @@ full record, in the lines with component=audit.`,
 			return err
 		}
 		if o.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.AppendAudit(nil, audit))
+			return c.PrintJSON(wire.Encode(audit))
 		}
 		showAudit(c, audit)
 		return nil

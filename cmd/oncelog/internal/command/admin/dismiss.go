@@ -66,7 +66,7 @@ func dismiss(ctx context.Context, c *console.Console, q *cli.ClientOptions, yes 
 	}
 	switch {
 	case q.Output == cli.OutputJSON:
-		return c.PrintJSON(wire.AppendDismissed(nil, left))
+		return c.PrintJSON(wire.Encode(wire.Dismissed{Left: left}))
 	case len(left) > 0:
 		return fmt.Errorf(`the node reports other lost changes now: "oncelog status" lists all %d`, len(left))
 	case len(lost) == 0:

@@ -55,7 +55,7 @@ On a terminal, you must enter the node's name to confirm.`,
 					return err
 				}
 				if q.Output == cli.OutputJSON {
-					return c.PrintJSON(wire.AppendDeparture(nil, &departed))
+					return c.PrintJSON(wire.Encode(&departed))
 				}
 				_, err = fmt.Fprintf(c.Out, "%s (%s) has left; %s, the cluster survives %s\n",
 					departed.Name, departed.ID,

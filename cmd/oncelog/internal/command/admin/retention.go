@@ -60,7 +60,7 @@ const allTopics = "(all others)"
 // ShowRetention prints retention rules in a format of --output.
 func ShowRetention(c *console.Console, output string, rules []oncelog.RetentionRule) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendRules(nil, rules))
+		return c.PrintJSON(wire.Encode(rules))
 	}
 	if len(rules) == 0 {
 		c.Print("There are no rules: all events are kept.")

@@ -50,7 +50,7 @@ events that don't match. A retry of a stored event is still a duplicate.`,
 
 func showSchemas(c *console.Console, output string, all []oncelog.Schema) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendSchemas(nil, all))
+		return c.PrintJSON(wire.Encode(all))
 	}
 	if len(all) == 0 {
 		c.Print("There are no schemas: all payloads are accepted.")
@@ -214,7 +214,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	}
 	if o.Output == cli.OutputJSON {
 		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending, Warnings: validator.Warnings(s.Document)}
-		return c.PrintJSON(wire.AppendSchemaChange(nil, change))
+		return c.PrintJSON(wire.Encode(change))
 	}
 	c.Print("the schema of %s is set", s.Topic)
 	cli.SayPending(c, pending, stillOldSchema)

@@ -161,7 +161,7 @@ func watchStatus(ctx context.Context, c *console.Console, o statusOptions) error
 
 func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) error {
 	if o.Output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendCluster(nil, view))
+		return c.PrintJSON(wire.Encode(view))
 	}
 	sentence, advice := c.Wrap(view.Health.Text), c.Wrap(view.Health.Advice)
 	if view.Health.Tone != oncelog.Good {

@@ -58,7 +58,7 @@ func TestStatusAsJSON(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, showCluster(&console.Console{Out: &out}, statusOptions{ClientOptions: cli.ClientOptions{Output: cli.OutputJSON}}, clitest.WoundedCluster()))
 	require.True(t, json.Valid([]byte(out.String())))
-	view, err := wire.DecodeCluster([]byte(out.String()))
+	view, err := wire.Decode[oncelog.Cluster]([]byte(out.String()))
 	require.NoError(t, err)
 	require.Equal(t, clitest.WoundedCluster(), &view)
 }

@@ -48,7 +48,7 @@ On a terminal, you must enter "unfence" to confirm.`,
 					return err
 				}
 				if q.Output == cli.OutputJSON {
-					return c.PrintJSON(wire.AppendUnfenced(nil, u))
+					return c.PrintJSON(wire.Encode(u))
 				}
 				_, err = fmt.Fprint(c.Out, describeUnfenced(u))
 				return err

@@ -163,7 +163,7 @@ func newTokenList(c *console.Console) *cobra.Command {
 			return err
 		}
 		if q.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.AppendTokens(nil, tokens))
+			return c.PrintJSON(wire.Encode(tokens))
 		}
 		t := c.NewTable("id", "name", "can", "topics", "events/s", "created", "expires")
 		for _, token := range tokens {

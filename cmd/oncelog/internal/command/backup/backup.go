@@ -96,7 +96,7 @@ type Report struct {
 
 func showBackup(c *console.Console, output string, i backup.Info, size int64) error {
 	if output == cli.OutputJSON {
-		rules, err := wire.AppendRules(nil, i.Retention)
+		rules, err := wire.Encode(i.Retention)
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ To create a consumer, run "oncelog consume".`,
 
 func showConsumers(c *console.Console, output string, consumers []oncelog.Consumer) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendConsumers(nil, consumers))
+		return c.PrintJSON(wire.Encode(consumers))
 	}
 	if len(consumers) == 0 {
 		c.Print(`There are no consumers. "oncelog consume NAME" creates one.`)
@@ -187,7 +187,7 @@ func newConsumersShow(c *console.Console) *cobra.Command {
 
 func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendConsumer(nil, s))
+		return c.PrintJSON(wire.Encode(wire.WithClaims(*s)))
 	}
 	t := c.NewTable()
 	t.AppendRow([]any{"name", s.Name})

@@ -152,7 +152,7 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 			"erased": erased.Count, "pending": append([]string{}, erased.Pending...), "meters": append([]meterRows{}, o.rows...),
 		})
 	case o.Output == cli.OutputJSON:
-		return c.PrintJSON(wire.AppendErased(nil, erased))
+		return c.PrintJSON(wire.Encode(erased))
 	default:
 		c.Print("%s", c.Wrap("erased "+o.subject(erased.Count)))
 	}

@@ -35,7 +35,7 @@ doesn't cover backups, or the copies that readers made.`,
 			return err
 		}
 		if q.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.AppendErasures(nil, all))
+			return c.PrintJSON(wire.Encode(all))
 		}
 		showErasures(c, all)
 		return nil

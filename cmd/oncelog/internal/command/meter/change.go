@@ -194,7 +194,7 @@ func withChangeFlags(err error) error {
 
 func showRevisions(c *console.Console, output string, m *oncelog.MeterStatus) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendMeterStatus(nil, m))
+		return c.PrintJSON(wire.Encode(m))
 	}
 	revisions := m.Revisions
 	if revisions == nil {

@@ -80,7 +80,7 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 		forgotten.Pending = nil
 	}
 	if o.Output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendForgotten(nil, forgotten))
+		return c.PrintJSON(wire.Encode(forgotten))
 	}
 	c.Print("forgot %s", english.Count(forgotten.Rows, "row"))
 	cli.SayPending(c, forgotten.Pending, "are still purging their files")

@@ -82,7 +82,7 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	}
 	sayMeterWarning(c, &m)
 	if o.Output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendMeterStatus(nil, &m))
+		return c.PrintJSON(wire.Encode(&m))
 	}
 	c.Print("the meter %s now has --keep %s", name, cmp.Or(m.Keep, oncelog.KeepForever))
 	return nil

@@ -71,7 +71,7 @@ func explainPercentileFlag(cmd *cobra.Command, err error) error {
 
 func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendMeters(nil, all))
+		return c.PrintJSON(wire.Encode(all))
 	}
 	if len(all) == 0 {
 		c.Print(`There are no meters. "oncelog meter create" creates one.`)
@@ -385,7 +385,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		return fmt.Errorf(`the meter exists, and "oncelog meter" shows when it's ready: %w`, err)
 	}
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendMeterStatus(nil, &status))
+		return c.PrintJSON(wire.Encode(&status))
 	}
 	c.Print("the meter %s is ready", m.Name)
 	sayMeterNotes(c, &status.Meter, &oncelog.Totals{

@@ -48,7 +48,7 @@ or use --new-rules.`,
 		}
 		defer sayOldRules(c, &m)
 		if o.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.AppendMeterStatus(nil, &m))
+			return c.PrintJSON(wire.Encode(&m))
 		}
 		if m.Thresholds.IsZero() {
 			c.Print("the meter %s has no thresholds", name)

@@ -36,7 +36,7 @@ func NewStatsCommand(c *console.Console) *cobra.Command {
 
 func showStats(c *console.Console, output string, s *oncelog.Stats) error {
 	if output == cli.OutputJSON {
-		return c.PrintJSON(wire.AppendStats(nil, s))
+		return c.PrintJSON(wire.Encode(s))
 	}
 	t := c.NewTable()
 	t.AppendRow([]any{"received", console.Number(s.Received)})

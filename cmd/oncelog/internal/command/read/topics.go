@@ -29,7 +29,7 @@ func NewTopicsCommand(c *console.Console) *cobra.Command {
 			return err
 		}
 		if q.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.AppendTopics(nil, topics))
+			return c.PrintJSON(wire.Encode(topics))
 		}
 		t := c.NewTable("topic", "events", "newest id", "kept", "bytes", "oldest id")
 		for _, topic := range topics {

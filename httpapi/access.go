@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -101,7 +102,7 @@ func (s *Server) authorize(r *http.Request, e *endpoint) (*http.Request, error) 
 	var g *access.Grant
 	var err error
 	switch {
-	case a.TLS != nil && !isEncrypted(r) && !isLocal(r):
+	case a.TLS != nil && !conns.IsEncrypted(r) && !conns.IsLocal(r):
 		err = errTLSNeeded
 	case a.IsRoot == nil || len(needed.rights) == 0:
 	default:
@@ -169,7 +170,7 @@ func (a *Access) grant(token string) *access.Grant {
 
 // withoutToken returns the grant of a request that carries no token.
 func (a *Access) withoutToken(r *http.Request) (*access.Grant, error) {
-	if isLocal(r) { // this process has the secret anyway
+	if conns.IsLocal(r) { // this process has the secret anyway
 		return access.NewRoot(context.Background()), nil
 	}
 	return a.session(r)

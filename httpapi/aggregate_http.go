@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -171,13 +172,13 @@ func (p params) totalsFormat(h http.Header, name string) (f totalsFormat, err er
 // attendScan returns a context that also ends when the client has left or the node stops. The caller
 // must call stop before it writes to the client. Calling it again is harmless.
 func (s *Server) attendScan(ctx context.Context, r *http.Request) (_ context.Context, stop func()) {
-	ctx, stopProbes := untilClientLeaves(ctx, r)
+	ctx, stopProbes := conns.UntilClientLeaves(ctx, r)
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	var attending sync.WaitGroup
 	attending.Go(func() {
 		// Checking only now and then lets a short scan finish while the node stops.
-		check := time.NewTicker(attendInterval / 2)
+		check := time.NewTicker(conns.AttendInterval / 2)
 		defer check.Stop()
 		for ctx.Err() == nil {
 			select {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -67,7 +68,7 @@ func (s *Server) beginBackup(r *http.Request, c oncelog.Consistency) (io.ReadClo
 	ctx, cancel := startWork(r, endless)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
-	ctx, stopProbes := untilClientLeaves(ctx, r) // an abandoned request must not block the next backup
+	ctx, stopProbes := conns.UntilClientLeaves(ctx, r) // an abandoned request must not block the next backup
 	defer stopProbes()
 	content, size, err := s.log.Backup(ctx, c, timeout)
 	return content, size, asUnavailable(err)

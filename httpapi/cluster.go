@@ -71,7 +71,7 @@ func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
 	out := s.newStreamWriter(w, r, streamType)
-	out.peer.start(r.Context(), cancel)
+	out.peer.Start(r.Context(), cancel)
 
 	past, frames := s.log.Watch(ctx)
 	err := out.sendEvent("history", &past)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -89,7 +90,7 @@ func (s *Server) awaitClaim(
 	if g := grantOf(ctx); g != nil {
 		defer g.AfterEnd(cancel)()
 	}
-	peerOf(r).start(r.Context(), cancel)
+	conns.PeerOf(r).Start(r.Context(), cancel)
 	claimed, err := s.cfg.Consumers.Claim(ctx, r.PathValue("name"), request)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		claimed, err = wire.Claimed{}, nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 )
 
 // endpoint has the routes of one path.
@@ -70,9 +71,9 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serveRoute handles a request. e is nil if the path has no route.
 func (s *Server) serveRoute(plain http.ResponseWriter, r *http.Request, e *endpoint) {
-	w := &statusWriter{ResponseWriter: plain, peer: peerOf(r), draining: &s.draining, status: http.StatusOK}
+	w := &statusWriter{ResponseWriter: plain, peer: conns.PeerOf(r), draining: &s.draining, status: http.StatusOK}
 	defer func() { s.count(e, w.status) }()
-	peerOf(r).recognize(r)
+	conns.PeerOf(r).Recognize(r)
 	setSecurityHeaders(w.Header())
 	if r.ContentLength != 0 {
 		// net/http reads the rest of a body before it reuses the connection, even if no handler
@@ -99,7 +100,7 @@ func (s *Server) serveRoute(plain http.ResponseWriter, r *http.Request, e *endpo
 			s.fail(w, r, err)
 		}
 	}
-	peerOf(r).endAnswer(w)
+	conns.PeerOf(r).EndResponse(w)
 }
 
 // dispatch calls the handler of a request's route. e is nil if the path has no route.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 )
 
 // A log that has yielded to another one rejects everything but stale reads. The Log checks that when
@@ -26,8 +27,8 @@ func (s *Server) afterFence(c oncelog.Consistency, end context.CancelCauseFunc) 
 // It closes the connection, so the client sees that the response is incomplete.
 func (s *Server) cutAtFence(r *http.Request, c oncelog.Consistency) (stop func() bool) {
 	return s.afterFence(c, func(error) {
-		if p := peerOf(r); p != nil {
-			_ = p.conn.Close()
+		if p := conns.PeerOf(r); p != nil {
+			p.Close()
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -48,7 +49,7 @@ func (s *Server) follow(
 		server: s, out: s.newStreamWriter(w, r, streamType),
 		query: q, consistency: c, told: q.After, left: math.MaxInt, sent: time.Now(),
 	}
-	l.out.peer.start(r.Context(), cancel)
+	l.out.peer.Start(r.Context(), cancel)
 	if q.Limit > 0 {
 		l.left = q.Limit
 	}
@@ -312,7 +313,7 @@ func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 	q.Whole = max(q.Whole, q.After+1)
 	search, cancel := ctx, func() {}
 	if q.IsFiltered() {
-		search, cancel = context.WithTimeout(ctx, attendInterval)
+		search, cancel = context.WithTimeout(ctx, conns.AttendInterval)
 	}
 	defer cancel()
 	for record, err := range l.server.log.Events(search, q, oncelog.Stale) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -72,7 +73,7 @@ func hostOf(hostport string) string {
 func misdirectedError(r *http.Request) error {
 	host := hostOf(r.Host)
 	remedy := "start the node with --api-names " + host
-	if peerOf(r) == nil { // another server runs the handler, so the node is embedded and has no flags
+	if conns.PeerOf(r) == nil { // another server runs the handler, so the node is embedded and has no flags
 		remedy = "add " + host + " to APINames in the node's Config"
 	}
 	detail := fmt.Sprintf("%q is not a name of this node", host)

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"time"
 
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -153,4 +155,14 @@ func readJSON[T any](
 		return doc, expiryError(s.log, g) // a body may take an hour to arrive
 	}
 	return decode(&in.decoder, in.body)
+}
+
+// startWork returns the context for the work on a request that was received in full. This context
+// doesn't end with the request's own context, which ends as soon as the client closes its sending
+// side: some clients, such as nc -N, do that and then wait for the response. The server detects
+// that a client has disconnected when it writes the response or needs the connection.
+func startWork(r *http.Request, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
+	conns.PeerOf(r).Start(r.Context(), cancel)
+	return ctx, cancel
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/internal/ui"
 )
 
@@ -50,7 +51,7 @@ func (s *Server) addrOf(r *http.Request) string {
 	// Another server may run the handler at any address, and under a prefix.
 	_, hasServer := r.Context().Value(http.ServerContextKey).(*http.Server)
 	asked := r.Host + strings.TrimSuffix(r.RequestURI, "/")
-	if hasServer && peerOf(r) == nil && plainAddr.MatchString(asked) {
+	if hasServer && conns.PeerOf(r) == nil && plainAddr.MatchString(asked) {
 		return asked
 	}
 	return s.cfg.Addr

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 )
 
 // newRequestCounter returns the counter of requests. Alerts watch how often events are rejected.
@@ -65,7 +66,7 @@ func (s *Server) Collectors() []prometheus.Collector {
 	connections := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "oncelog_http_connections",
 		Help: "Open connections to the API, of 2,048 at most.",
-	}, func() float64 { return float64(s.conns.count()) })
+	}, func() float64 { return float64(s.conns.Count()) })
 	followers := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "oncelog_http_followers",
 		Help: "Live streams of events and requests that wait for one, of 1,024 at most.",
@@ -86,7 +87,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 // statusWriter remembers the status of a response, for count.
 type statusWriter struct {
 	http.ResponseWriter
-	peer     *peer
+	peer     *conns.Peer
 	draining *atomic.Bool
 	// status is 200 until a handler sets it, as in net/http.
 	status int

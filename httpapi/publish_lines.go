@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/sleep"
@@ -29,7 +30,7 @@ const batchLines = 1000
 type lineStream struct {
 	server   *Server
 	request  *http.Request
-	peer     *peer
+	peer     *conns.Peer
 	lines    *lineReader
 	response lineResponse
 	// text has the received lines that haven't been decoded, as in a block.
@@ -108,7 +109,7 @@ func (s *Server) publishLines(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	st := &lineStream{server: s, request: r, peer: peerOf(r), lines: lines, timeout: timeout, most: most}
+	st := &lineStream{server: s, request: r, peer: conns.PeerOf(r), lines: lines, timeout: timeout, most: most}
 	if wantsSummary {
 		st.response = &lineSummary{stream: st, w: w}
 	} else {
@@ -127,14 +128,14 @@ func (st *lineStream) run() error {
 	defer cancel()
 	defer context.AfterFunc(st.server.aborted, cancel)()
 	for {
-		st.peer.awaitClient()
+		st.peer.AwaitClient()
 		b, ok := st.receive()
 		if !ok {
 			err := st.endError()
 			st.brokeOff = errors.Is(err, errStalled) || errors.Is(st.lines.err, io.ErrUnexpectedEOF)
 			return err
 		}
-		st.peer.awaitLog()
+		st.peer.AwaitLog()
 		if err := st.answerBlock(ctx, &b); err != nil {
 			return err
 		}

@@ -63,9 +63,9 @@ func (r *lineResults) add(results []lineResult, receipts []oncelog.Receipt) erro
 			return &spoolError{err}
 		}
 	}
-	st.peer.awaitClient()
+	st.peer.AwaitClient()
 	r.queue.Wait()
-	st.peer.awaitLog()
+	st.peer.AwaitLog()
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (r *lineResults) finish(err error) error {
 	}
 	r.queue.Close()
 	r.begin(!st.accepted && r.size > 0)
-	st.peer.awaitClient()
+	st.peer.AwaitClient()
 	r.sending.Wait()
 	if r.failed || isCutOff {
 		panic(http.ErrAbortHandler)

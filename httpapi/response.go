@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 )
 
 // countedBytes is the length up to which net/http itself sets the Content-Length of a response.
@@ -19,7 +21,7 @@ func (s *Server) write(w http.ResponseWriter, status int, contentType []string, 
 	}
 	extendWrite(http.NewResponseController(w), s.readPatience())
 	if own, ok := w.(*statusWriter); ok && len(body) > progressBytes {
-		own.peer.awaitClient()
+		own.peer.AwaitClient()
 	}
 	w.WriteHeader(status)
 	// An error means that the client has disconnected.
@@ -36,7 +38,7 @@ func (s *Server) readPatience() time.Duration { return 24 * s.cfg.StallTimeout }
 // full, so that an earlier error can still be sent as a problem document.
 type chunkWriter struct {
 	w           http.ResponseWriter
-	peer        *peer
+	peer        *conns.Peer
 	rc          *http.ResponseController
 	patience    time.Duration
 	contentType []string
@@ -56,7 +58,7 @@ const chunkBytes = 32 << 10
 
 func (s *Server) newChunkWriter(w http.ResponseWriter, r *http.Request, contentType []string, buf []byte) *chunkWriter {
 	return &chunkWriter{
-		w: w, peer: peerOf(r), rc: http.NewResponseController(w), patience: s.readPatience(), contentType: contentType,
+		w: w, peer: conns.PeerOf(r), rc: http.NewResponseController(w), patience: s.readPatience(), contentType: contentType,
 		closes: !r.ProtoAtLeast(1, 1), buf: buf[:0],
 	}
 }
@@ -105,12 +107,12 @@ func (o *chunkWriter) trySend() bool {
 	if o.background {
 		waiting = nil
 	}
-	defer waiting.awaitLog()
+	defer waiting.AwaitLog()
 	if !o.started {
 		o.started = true
 		o.w.Header()["Content-Type"] = o.contentType
 		if o.closes && o.w.Header()["Content-Length"] == nil {
-			o.peer.resetIfCut(true)
+			o.peer.ResetIfCut(true)
 		}
 		if o.status != 0 {
 			o.w.WriteHeader(o.status)
@@ -118,7 +120,7 @@ func (o *chunkWriter) trySend() bool {
 	}
 	for chunk := range slices.Chunk(o.buf, progressBytes) {
 		extendWrite(o.rc, o.patience)
-		waiting.awaitClient()
+		waiting.AwaitClient()
 		if _, err := o.w.Write(chunk); err != nil {
 			return false
 		}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 )
 
 // readWhileGranted handles a read, and cuts it off when the sender's token is revoked or expires, even in
@@ -14,8 +15,8 @@ func readWhileGranted(w http.ResponseWriter, r *http.Request, read handler) erro
 	if g == nil {
 		return read(w, r)
 	}
-	if p := peerOf(r); p != nil {
-		stop := g.AfterEnd(func() { _ = p.conn.Close() })
+	if p := conns.PeerOf(r); p != nil {
+		stop := g.AfterEnd(p.Close)
 		defer stop()
 		return read(w, r)
 	}

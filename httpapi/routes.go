@@ -1,8 +1,6 @@
 package httpapi
 
-import (
-	"github.com/oncelog/oncelog/httpapi/access"
-)
+import "github.com/oncelog/oncelog/httpapi/access"
 
 // route is one row of the table of routes.
 type route struct {

@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/internal/patience"
 )
 
 // errPartial ends a search that has found some events, but takes too long to find the others.
 var errPartial = errors.New("the search was ended early")
-
-// attendInterval is how long a client waits for a sign of life during a long search.
-const attendInterval = time.Second
 
 // records returns the Log's events. While the Log searches for the next event, records calls attend
 // every second. early means that the response can begin before an event is found, because its
@@ -23,7 +21,7 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 	return func(yield func(oncelog.Record, error) bool) {
 		ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
 		defer cancel(nil)
-		a.out.peer.start(request, func() { cancel(nil) })
+		a.out.peer.Start(request, func() { cancel(nil) })
 
 		// turn has an element while yield, attend or a probe runs. It guards a and the variables below.
 		turn := make(chan struct{}, 1)
@@ -33,7 +31,7 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 		deadline := time.Now().Add(a.timeout)
 		take()
 		var next *time.Timer
-		next = time.AfterFunc(min(attendInterval, a.timeout), func() {
+		next = time.AfterFunc(min(conns.AttendInterval, a.timeout), func() {
 			take()
 			defer pass()
 			if ended {
@@ -49,9 +47,9 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 				return
 			}
 			if left <= 0 {
-				left = max(a.timeout, attendInterval/10) // the client expects a sign of life that often
+				left = max(a.timeout, conns.AttendInterval/10) // the client expects a sign of life that often
 			}
-			next.Reset(min(attendInterval, left))
+			next.Reset(min(conns.AttendInterval, left))
 		})
 		pass()
 		defer func() {
@@ -60,7 +58,7 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 			ended = true
 			next.Stop()
 		}()
-		defer probeWhenClosed(request, func() (gone bool) {
+		defer conns.ProbeWhenClosed(request, func() (gone bool) {
 			take()
 			defer pass()
 			gone = a.isGone()
@@ -138,7 +136,7 @@ func (a *eventsAnswer) isGone() bool {
 	if a.out.started {
 		return !a.trySpace()
 	}
-	return !a.out.closes && a.out.peer.isGone() // HTTP/1.0 has no interim responses
+	return !a.out.closes && a.out.peer.IsGone() // HTTP/1.0 has no interim responses
 }
 
 // trySpace sends white space between two events. It returns false if the client has disconnected or stalled.

@@ -13,12 +13,14 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
 	"github.com/oncelog/oncelog/httpapi/internal/rejection"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/loglimit"
 	"github.com/oncelog/oncelog/internal/lostreply"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Server serves a [Log] over HTTP.
@@ -43,7 +45,7 @@ type Server struct {
 	// wait for the Log. This budget is separate, because anyone can send requests to an inbox.
 	inboxes               map[string]*Inbox
 	webhooks              *semaphore.Weighted
-	conns                 *connections
+	conns                 *conns.Set
 	requests, slowQueries *prometheus.CounterVec
 	// local has the connections of DialLocal, whose first call starts to serve them.
 	local      *pipes.Listener
@@ -92,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 		smallBodies: semaphore.NewWeighted(cfg.MaxBufferedBytes / 64),
 		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:       semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
-		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
+		conns: conns.NewSet(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
 		slowQueries: newSlowQueryCounter(),
 		spool: spool.NewSpace(spool.Limits{
 			Dir: cfg.TempDir, Room: cfg.TempRoom, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,
@@ -135,8 +137,8 @@ func New(cfg Config) (*Server, error) {
 		ReadHeaderTimeout: cfg.StallTimeout,
 		IdleTimeout:       cfg.IdleTimeout,
 		MaxHeaderBytes:    cfg.MaxHeaderBytes,
-		ConnContext:       s.conns.add,
-		ConnState:         s.conns.setState,
+		ConnContext:       s.conns.Add,
+		ConnState:         s.conns.SetState,
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 	}
 	return s, nil
@@ -148,14 +150,25 @@ func (s *Server) Handler() http.Handler { return s.http.Handler }
 // Serve accepts connections on l until Shutdown, or until Drain has moved all clients, and closes l.
 // You can call it for several listeners, which share the limit of connections.
 func (s *Server) Serve(l net.Listener) error {
-	limited := &listener{l, s.conns, s.cfg.Access.TLS}
-	s.conns.listen(limited)
-	defer s.conns.unlisten(limited)
-	err := s.http.Serve(limited)
+	err := s.conns.Serve(s.http, l, s.cfg.Access.TLS)
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) && s.draining.Load() {
 		return nil
 	}
 	return err
+}
+
+// Drain moves all clients to other nodes, so that the caller can then shut down the server without
+// causing errors. GET /readyz fails, and each response ends its connection. After
+// [Config.ShutdownDelay], Drain waits until all clients know, but at most for 2.3 s. The server
+// then refuses new connections, ends the streams, and finishes the requests in progress.
+//
+// Clients of package client retry, so they need none of this. If there were no other clients
+// recently, Drain returns right after the delay. It also returns when ctx ends.
+func (s *Server) Drain(ctx context.Context) {
+	s.draining.Store(true)
+	// A load balancer may have no connection right now, so this wait doesn't depend on clients.
+	sleep.For(ctx, s.cfg.ShutdownDelay)
+	s.conns.Drain(ctx, s.stop)
 }
 
 // Shutdown stops listening, ends the streams of lines after the lines received so far, and waits
@@ -164,12 +177,12 @@ func (s *Server) Serve(l net.Listener) error {
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.closed.Store(true)
 	s.stop()
-	s.conns.close()
+	s.conns.Close()
 	err := s.http.Shutdown(ctx)
 	_ = s.local.Close() // in case Serve never got this listener
 	if err != nil {
 		s.abort()
-		s.conns.cancelAll()
+		s.conns.CancelAll()
 		err = errors.Join(err, s.http.Close())
 	}
 	return err

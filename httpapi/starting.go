@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -21,22 +22,22 @@ var errStarting = notNow(http.StatusServiceUnavailable, wire.CodeNotReady,
 // 200, and tells all other clients to retry. config is the node's [Access.TLS]. stop closes l and all connections.
 func ServeStarting(l net.Listener, config *tls.Config) (stop func()) {
 	defaults := Config{}.withDefaults()
-	conns := newConnections(startingConnections)
+	open := conns.NewSet(startingConnections)
 	server := &http.Server{
 		Handler:        http.HandlerFunc(respondStarting),
 		ReadTimeout:    defaults.StallTimeout,
 		WriteTimeout:   defaults.StallTimeout,
 		MaxHeaderBytes: defaults.MaxHeaderBytes,
-		ConnContext:    conns.add,
-		ConnState:      conns.setState,
+		ConnContext:    open.Add,
+		ConnState:      open.SetState,
 		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 	// A request on a connection that stop has just closed would have an unknown outcome.
 	server.SetKeepAlivesEnabled(false)
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(&listener{l, conns, config}) })
+	serving.Go(func() { _ = open.Serve(server, l, config) })
 	return func() {
-		conns.close()
+		open.Close()
 		_ = server.Close()
 		serving.Wait()
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/conns"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -34,7 +35,7 @@ func (s *Server) reviewerFor(w http.ResponseWriter, r *http.Request, q oncelog.Q
 			return nil
 		}
 		// A client that has closed its sending side still gets a response.
-		ctx, reviewed := untilClientLeaves(context.WithoutCancel(r.Context()), r)
+		ctx, reviewed := conns.UntilClientLeaves(context.WithoutCancel(r.Context()), r)
 		defer reviewed()
 		findings := s.review(ctx, a)
 		check := findings.CheckList

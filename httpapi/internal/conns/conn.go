@@ -1,4 +1,4 @@
-package httpapi
+package conns
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 )
 
 // clientConn is the connection to a client. If the server has a certificate, the first byte shows
-// whether the client uses TLS. Plain requests then get an error from authorize that explains the
+// whether the client uses TLS. Plain requests then get an error from the API that explains the
 // problem.
 //
 // It isn't a [tls.Conn], whose Close waits up to 5 s for a client that doesn't read: such clients
@@ -98,10 +98,10 @@ type begunConn struct {
 // Read implements [net.Conn].
 func (c *begunConn) Read(p []byte) (int, error) { return c.all.Read(p) }
 
-// isEncrypted reports whether a request arrived over HTTPS, either here or at another server that
+// IsEncrypted reports whether a request arrived over HTTPS, either here or at another server that
 // runs the handler.
-func isEncrypted(r *http.Request) bool {
-	if p := peerOf(r); p != nil {
+func IsEncrypted(r *http.Request) bool {
+	if p := PeerOf(r); p != nil {
 		c, ok := p.conn.(*clientConn)
 		if !ok {
 			return false

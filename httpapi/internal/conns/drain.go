@@ -1,11 +1,9 @@
-package httpapi
+package conns
 
 import (
 	"context"
 	"slices"
 	"time"
-
-	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -21,35 +19,27 @@ const (
 	drainPoll = 2 * time.Millisecond
 )
 
-// Drain moves all clients to other nodes, so that the caller can then shut down the server without
-// causing errors. GET /readyz fails, and each response ends its connection. After
-// [Config.ShutdownDelay], Drain waits until all clients know, but at most for notice. The server
-// then refuses new connections, ends the streams, and finishes the requests in progress.
-//
-// Clients of package client retry, so they need none of this. If there were no other clients
-// recently, Drain returns right after the delay. It also returns when ctx ends.
-func (s *Server) Drain(ctx context.Context) {
-	s.draining.Store(true)
-	// A load balancer may have no connection right now, so this wait doesn't depend on clients.
-	sleep.For(ctx, s.cfg.ShutdownDelay)
-	if !s.conns.haveClients() {
+// Drain waits until all clients that don't retry know that their connections end, which each response must tell them
+// by now. It then refuses new connections, calls endStreams, and waits for the requests in progress, or until ctx ends.
+func (c *Set) Drain(ctx context.Context, endStreams func()) {
+	if !c.haveClients() {
 		return
 	}
 	told, cancel := context.WithTimeout(ctx, notice)
 	defer cancel()
-	s.conns.poll(told, func(waiting, _ int) bool { return waiting == 0 })
-	s.conns.refuse()
+	c.poll(told, func(waiting, _ int) bool { return waiting == 0 })
+	c.refuse()
 	last, cancel := context.WithTimeout(ctx, lastRequests)
 	defer cancel()
 	<-last.Done()
-	s.stop()
-	s.conns.poll(ctx, func(_, _ int) bool { return s.conns.closeEmpty() == 0 })
-	s.conns.poll(ctx, func(_, open int) bool { return open == 0 })
+	endStreams()
+	c.poll(ctx, func(_, _ int) bool { return c.closeEmpty() == 0 })
+	c.poll(ctx, func(_, open int) bool { return open == 0 })
 }
 
 // haveClients reports whether a client that doesn't retry was connected recently, or may be in the
 // queue. Some clients connect for each request.
-func (c *connections) haveClients() bool {
+func (c *Set) haveClients() bool {
 	if _, open := c.endSilent(); open > 0 {
 		return true
 	}
@@ -61,7 +51,7 @@ func (c *connections) haveClients() bool {
 }
 
 // poll calls endSilent until done returns true for its results, or ctx ends.
-func (c *connections) poll(ctx context.Context, done func(waiting, open int) bool) {
+func (c *Set) poll(ctx context.Context, done func(waiting, open int) bool) {
 	again := time.NewTicker(drainPoll)
 	defer again.Stop()
 	for !done(c.endSilent()) {
@@ -76,7 +66,7 @@ func (c *connections) poll(ctx context.Context, done func(waiting, open int) boo
 // endSilent ends each connection that has waited for a request for the time of a notice. It returns
 // how many other connections wait for a request, and how many are open. It ignores clients that
 // retry.
-func (c *connections) endSilent() (waiting, open int) {
+func (c *Set) endSilent() (waiting, open int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.open {
@@ -98,7 +88,7 @@ func (c *connections) endSilent() (waiting, open int) {
 
 // refuse makes the kernel refuse new connections. The server still accepts the connections in the
 // queue.
-func (c *connections) refuse() {
+func (c *Set) refuse() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range c.listeners {
@@ -108,7 +98,7 @@ func (c *connections) refuse() {
 
 // closeEmpty closes the listeners without a queue. It returns how many may still accept a
 // connection.
-func (c *connections) closeEmpty() int {
+func (c *Set) closeEmpty() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range c.listeners {
@@ -117,17 +107,4 @@ func (c *connections) closeEmpty() int {
 		}
 	}
 	return len(c.listeners)
-}
-
-// listen adds a listener, and unlisten removes it when it has accepted its last connection.
-func (c *connections) listen(l *listener) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.listeners = append(c.listeners, l)
-}
-
-func (c *connections) unlisten(l *listener) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.listeners = slices.DeleteFunc(c.listeners, func(other *listener) bool { return other == l })
 }

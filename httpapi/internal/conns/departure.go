@@ -1,4 +1,4 @@
-package httpapi
+package conns
 
 import (
 	"context"
@@ -13,17 +13,20 @@ import (
 // something: the first write to a client that has left makes it reset the connection, and a later one
 // fails. This file has these probes, which end a query that nobody waits for.
 
+// AttendInterval is how long a client waits for a sign of life during a long search.
+const AttendInterval = time.Second
+
 // firstProbe is the time from the end of a request's context to the first probe. Most responses are sent
-// by then. Each later wait is twice as long, up to attendInterval.
+// by then. Each later wait is twice as long, up to AttendInterval.
 const firstProbe = 10 * time.Millisecond
 
-// probeWhenClosed calls probe again and again once the request's context has ended, until it returns true.
+// ProbeWhenClosed calls probe again and again once the request's context has ended, until it returns true.
 // After stop has returned, no probe is in progress or follows. Calling stop again is harmless.
-func probeWhenClosed(request context.Context, probe func() (isOver bool)) (stop func()) {
+func ProbeWhenClosed(request context.Context, probe func() (isOver bool)) (stop func()) {
 	stopped, ended := make(chan struct{}), make(chan struct{})
 	prevent := context.AfterFunc(request, func() {
 		defer close(ended)
-		for wait := firstProbe; ; wait = min(2*wait, attendInterval) {
+		for wait := firstProbe; ; wait = min(2*wait, AttendInterval) {
 			select {
 			case <-stopped:
 				return
@@ -42,21 +45,21 @@ func probeWhenClosed(request context.Context, probe func() (isOver bool)) (stop 
 	})
 }
 
-// untilClientLeaves returns a context that also ends when the client of a request has disconnected. The
+// UntilClientLeaves returns a context that also ends when the client of a request has disconnected. The
 // response must not have begun, and the caller must call stop before it begins.
-func untilClientLeaves(ctx context.Context, r *http.Request) (_ context.Context, stop func()) {
+func UntilClientLeaves(ctx context.Context, r *http.Request) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var closed time.Time
-	return ctx, probeWhenClosed(r.Context(), func() (gone bool) {
-		if p := peerOf(r); p != nil && r.ProtoAtLeast(1, 1) {
-			gone = p.isGone()
+	return ctx, ProbeWhenClosed(r.Context(), func() (gone bool) {
+		if p := PeerOf(r); p != nil && r.ProtoAtLeast(1, 1) {
+			gone = p.IsGone()
 		} else {
 			// Probing needs access to the connection, and HTTP/1.1. Otherwise, assume that the client has
 			// left after about half a second.
 			if closed.IsZero() {
 				closed = time.Now()
 			}
-			gone = time.Since(closed) > attendInterval/2
+			gone = time.Since(closed) > AttendInterval/2
 		}
 		if gone {
 			cancel()
@@ -65,13 +68,13 @@ func untilClientLeaves(ctx context.Context, r *http.Request) (_ context.Context,
 	})
 }
 
-// isGone probes a client with an interim response, which the client ignores (RFC 9110, section 15.2.1).
+// IsGone probes a client with an interim response, which the client ignores (RFC 9110, section 15.2.1).
 // The server must not have sent anything else in response to the request.
-func (p *peer) isGone() bool {
+func (p *Peer) IsGone() bool {
 	if p == nil {
 		return false
 	}
-	_ = p.conn.SetWriteDeadline(time.Now().Add(attendInterval))
+	_ = p.conn.SetWriteDeadline(time.Now().Add(AttendInterval))
 	_, err := io.WriteString(p.conn, "HTTP/1.1 100 Continue\r\n\r\n")
 	return err != nil
 }

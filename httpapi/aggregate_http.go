@@ -99,22 +99,11 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	if a.Zone != "" {
 		a.Zone = zone.String() // for the permalink
 	}
-	if err := query.CheckLastDay(a.Since, a.Until, until, zone, p.now); err != nil {
-		return a, c, err
-	}
-	if err := p.flag("skip_invalid", &a.SkipInvalid); err != nil {
-		return a, c, err
-	}
-	if err := p.window(&a.Window); err != nil {
-		return a, c, err
-	}
-	if err := p.flag("empty", &a.Empty); err != nil {
-		return a, c, err
-	}
-	if err := p.time("empty_until", zone, p.now, &a.EmptyUntil); err != nil {
-		return a, c, err
-	}
-	if err := p.top(&a.Top); err != nil {
+	err = cmp.Or(
+		query.CheckLastDay(a.Since, a.Until, until, zone, p.now), p.flag("skip_invalid", &a.SkipInvalid), p.window(&a.Window),
+		p.flag("empty", &a.Empty), p.time("empty_until", zone, p.now, &a.EmptyUntil), p.count("top", &a.Top),
+	)
+	if err != nil {
 		return a, c, err
 	}
 	if value, given := p.value("expect"); given {

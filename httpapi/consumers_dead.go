@@ -22,7 +22,7 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	q := oncelog.Query{Limit: math.MaxInt}
-	if err := errors.Join(p.ids(&q), p.limit(&q)); err != nil {
+	if err := errors.Join(p.ids(&q), p.count("limit", &q.Limit)); err != nil {
 		return err
 	}
 	sc := s.getScratch()

@@ -101,42 +101,22 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	q.Where = p.values["where"]
 	q.By = p.values["by"]
 	q.Distinct = p.values["distinct"]
-	if err := p.time("since", zone, p.now, &q.Since); err != nil {
-		return q, err
-	}
 	until := p.values.Get("until") // p.time replaces it
-	if err := p.time("until", zone, p.now, &q.Until); err != nil {
-		return q, err
-	}
-	if err := query.CheckLastDay(q.Since, q.Until, until, zone, p.now); err != nil {
-		return q, err
-	}
-	if err := p.time("at", zone, p.now, &q.At); err != nil {
-		return q, err
-	}
-	if err := p.window(&q.Window); err != nil {
-		return q, err
-	}
-	if err := p.flag("empty", &q.Empty); err != nil {
-		return q, err
-	}
-	if err := p.flag("held", &q.Held); err != nil {
-		return q, err
-	}
-	if err := p.flag("also", &q.Also); err != nil {
-		return q, err
-	}
-	if err := p.flag("usage", &q.Usage); err != nil {
+	if err := cmp.Or(p.time("since", zone, p.now, &q.Since), p.time("until", zone, p.now, &q.Until)); err != nil {
 		return q, err
 	}
 	var grouped bool
-	if err := p.flag("grouped", &grouped); err != nil {
+	err = cmp.Or(
+		query.CheckLastDay(q.Since, q.Until, until, zone, p.now), p.time("at", zone, p.now, &q.At), p.window(&q.Window),
+		p.flag("empty", &q.Empty), p.flag("held", &q.Held), p.flag("also", &q.Also), p.flag("usage", &q.Usage), p.flag("grouped", &grouped),
+	)
+	if err != nil {
 		return q, err
 	}
 	q.Ungrouped = p.values.Has("grouped") && !grouped
 	if grouped && len(q.Distinct) > 0 && len(q.By) == 0 {
 		return q, badRequest("distinct without by adds up all groups, so it can't be combined with grouped=true; add by")
 	}
-	err = p.top(&q.Top)
+	err = p.count("top", &q.Top)
 	return q, err
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"math"
 	"net/http"
 	"net/url"
@@ -18,7 +19,7 @@ import (
 )
 
 // params are the parameters of a URL. All of them are known, and only the repeatable ones can occur
-// more than once.
+// more than once. Most methods read one parameter, so that [cmp.Or] can list them, and return the first error.
 type params struct {
 	values url.Values
 	// now is what times such as "today" refer to. Only [Server.timedParams] sets it.
@@ -62,31 +63,11 @@ func (p params) query() (q oncelog.Query, c oncelog.Consistency, err error) {
 			return q, c, err
 		}
 	}
-	if err := p.lists(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.patterns(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.name("event_id", &q.EventID); err != nil {
-		return q, c, err
-	}
-	if err := p.name("source", &q.Source); err != nil {
-		return q, c, err
-	}
-	if err := p.ids(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.times(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.order(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.cursor(&q); err != nil {
-		return q, c, err
-	}
-	if err := p.limit(&q); err != nil {
+	err = cmp.Or(
+		p.lists(&q), p.patterns(&q), p.name("event_id", &q.EventID), p.name("source", &q.Source),
+		p.ids(&q), p.times(&q), p.order(&q), p.cursor(&q), p.count("limit", &q.Limit),
+	)
+	if err != nil {
 		return q, c, err
 	}
 	c, err = p.consistency()
@@ -179,10 +160,7 @@ func (p params) times(q *oncelog.Query) error {
 		return err
 	}
 	p.values.Del("zone")
-	if err := p.time("since", zone, p.now, &q.Since); err != nil {
-		return err
-	}
-	return p.time("until", zone, p.now, &q.Until)
+	return cmp.Or(p.time("since", zone, p.now, &q.Since), p.time("until", zone, p.now, &q.Until))
 }
 
 // time reads a parameter with a time, and replaces it with the absolute time.
@@ -230,10 +208,11 @@ func (p params) cursor(q *oncelog.Query) (err error) {
 	return nil
 }
 
-func (p params) limit(q *oncelog.Query) (err error) {
-	if value, given := p.value("limit"); given {
-		if q.Limit, err = strconv.Atoi(value); err != nil || q.Limit < 1 {
-			return badRequest("limit must be a whole number of 1 or more, not %q", value)
+// count reads a parameter with a positive number.
+func (p params) count(name string, dst *int) (err error) {
+	if value, given := p.value(name); given {
+		if *dst, err = strconv.Atoi(value); err != nil || *dst < 1 {
+			return badRequest("%s must be a whole number of 1 or more, not %q", name, value)
 		}
 	}
 	return nil
@@ -298,13 +277,4 @@ func requestedTimeout(h http.Header) (time.Duration, error) {
 		return 0, badRequest("Request-Timeout must be a number of seconds above 0, not %q", value)
 	}
 	return time.Duration(min(seconds, endless.Seconds()) * float64(time.Second)), nil
-}
-
-func (p params) top(dst *int) (err error) {
-	if value, given := p.value("top"); given {
-		if *dst, err = strconv.Atoi(value); err != nil || *dst < 1 {
-			return badRequest("top must be a whole number of 1 or more, not %q", value)
-		}
-	}
-	return nil
 }

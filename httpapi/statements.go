@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"iter"
@@ -91,10 +92,7 @@ func (p params) statementQuery() (oncelog.StatementQuery, error) {
 	if q.Month == "" && p.values.Has("month") {
 		return q, badRequest("month must not be empty; write a month such as 2026-12, or last-month")
 	}
-	if err := p.flag("debtors", &q.Debtors); err != nil {
-		return q, err
-	}
-	if err := p.top(&q.Top); err != nil {
+	if err := cmp.Or(p.flag("debtors", &q.Debtors), p.count("top", &q.Top)); err != nil {
 		return q, err
 	}
 	return q, query.CheckDebtors(&q)

@@ -43,6 +43,7 @@ func secured(t *testing.T, log httpapi.Log, change func(*httpapi.Config)) (addr 
 	}
 	cfg.Consumers, _ = log.(httpapi.Consumers)
 	cfg.Meters, _ = log.(httpapi.Meters)
+	cfg.Schemas, _ = log.(httpapi.Schemas)
 	cfg.OnBackupReport = func(bool) error { return nil }
 	cfg.OnExportReport = func(string, bool) error { return nil }
 	if change != nil {

@@ -20,9 +20,10 @@ type Inbox = inbox.Inbox
 type Config struct {
 	// Log handles the requests. Required.
 	Log Log
-	// Consumers and Meters handle the requests below /consumers and /meters.
+	// Consumers, Meters and Schemas handle the requests below the paths with their names.
 	Consumers Consumers
 	Meters    Meters
+	Schemas   Schemas
 	// Lineage returns the logs that this one continues, from the oldest to the latest, and then
 	// this log itself.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.

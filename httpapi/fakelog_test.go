@@ -378,7 +378,7 @@ func listen(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) (*httpa
 
 func newServer(t testing.TB, log *fakeLog, change ...func(*httpapi.Config)) *httpapi.Server {
 	t.Helper()
-	cfg := httpapi.Config{Log: log, Consumers: log, Meters: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
+	cfg := httpapi.Config{Log: log, Consumers: log, Meters: log, Schemas: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"x", "example.com"}, Logger: slog.New(slog.DiscardHandler)}
 	for _, f := range change {
 		f(&cfg)
 	}

@@ -19,7 +19,6 @@ type Log interface {
 	Publisher
 	Reader
 	Operator
-	Schemas
 	Eraser
 	Holds
 	timekeeper

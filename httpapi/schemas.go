@@ -33,13 +33,13 @@ const mediaSchema = "application/schema+json"
 // schemas handles GET /schemas, which returns one schema or the list of all.
 func (s *Server) schemas(ctx context.Context, c *call) (any, error) {
 	if c.URL.RawQuery == "" {
-		return s.log.Schemas(ctx)
+		return s.cfg.Schemas.Schemas(ctx)
 	}
 	topic, err := schemaTopic(c.Request)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.log.Schema(ctx, topic)
+	found, err := s.cfg.Schemas.Schema(ctx, topic)
 	return encoded(found.Document), err
 }
 
@@ -63,12 +63,12 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 	}
 	return respond(s, w, r, func(ctx context.Context, c *call) (wire.SchemaChange, error) {
 		c.subject = topic
-		pending, err := s.log.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
+		pending, err := s.cfg.Schemas.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
 		if err != nil {
 			return wire.SchemaChange{}, err
 		}
 		c.audit(true, "topic", topic, "bytes", len(document), "pending", pending)
-		return wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.log.SchemaWarnings(document)}, nil
+		return wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.cfg.Schemas.SchemaWarnings(document)}, nil
 	})
 }
 
@@ -96,7 +96,7 @@ func (s *Server) removeSchema(ctx context.Context, c *call) (wire.SchemaChange, 
 		return wire.SchemaChange{}, err
 	}
 	c.subject = topic
-	pending, err := s.log.RemoveSchema(ctx, topic)
+	pending, err := s.cfg.Schemas.RemoveSchema(ctx, topic)
 	c.audit(err == nil, "topic", topic, "pending", pending)
 	return wire.SchemaChange{Topic: topic, Pending: pending}, err
 }

@@ -37,6 +37,8 @@ func (l *fakeLog) SetSchema(_ context.Context, s oncelog.Schema) ([]string, erro
 	return []string{"n3"}, l.operateErr
 }
 
+func (*fakeLog) SchemaWarnings([]byte) []oncelog.Warning { return nil }
+
 func (l *fakeLog) RemoveSchema(ctx context.Context, topic string) ([]string, error) {
 	_, err := l.Schema(ctx, topic)
 	if err == nil {

@@ -28,7 +28,7 @@ const good = `{"topic":"order","event_id":"e1","timestamp":"2025-12-19T06:36:16.
 // call sends one request to a server's handler. Headers have the form "Name: value".
 func call(t *testing.T, log *fakeLog, method, target, body string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
-	s, err := httpapi.New(httpapi.Config{Log: log, Consumers: log, Meters: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler)})
+	s, err := httpapi.New(httpapi.Config{Log: log, Consumers: log, Meters: log, Schemas: log, OnBackupReport: func(bool) error { return nil }, OnExportReport: func(string, bool) error { return nil }, Node: "n1", Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // some streams have no end
 	defer cancel()

@@ -11,20 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
 )
-
-// permissions is the response of GET /session.
-type permissions struct {
-	// Name is the token's name, or "" if the sender has no valid token.
-	Name string         `json:"name,omitempty"`
-	Can  []access.Right `json:"can"`
-	// Topics is nil if the sender may use all topics.
-	Topics oncelog.TopicPatterns `json:"topics,omitempty"`
-}
 
 // showSession handles GET /session. It tells the sender what it may do, so that the web page offers
 // nothing that would be rejected. Having no token isn't an error here.
@@ -36,29 +26,24 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(may)
-	if err != nil {
-		return err
-	}
-	s.write(w, http.StatusOK, jsonType, body)
-	return nil
+	return s.writeResult(w, http.StatusOK, may)
 }
 
-func (s *Server) permissionsOf(r *http.Request) (permissions, error) {
+func (s *Server) permissionsOf(r *http.Request) (wire.Permissions, error) {
 	a := &s.cfg.Access
 	if a.IsRoot == nil {
-		return permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
+		return wire.Permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
 	}
 	g, err := s.identify(r)
 	switch {
 	case err == nil:
-		return permissions{Name: g.Name, Can: rightsOf(g), Topics: g.Allowed()}, nil
+		return wire.Permissions{Name: g.Name, Can: rightsOf(g), Topics: g.Allowed()}, nil
 	case errors.Is(err, errTokenUnchecked):
-		return permissions{}, err
+		return wire.Permissions{}, err
 	case a.needsToken():
-		return permissions{}, nil
+		return wire.Permissions{}, nil
 	}
-	return permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
+	return wire.Permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
 }
 
 // rightsOf returns a token's rights, and those that they include.

@@ -61,7 +61,7 @@ func (s *stub) handler(t *testing.T) http.Handler {
 		return a
 	}
 	server, err := httpapi.New(httpapi.Config{
-		Log: s, Consumers: s, Meters: s, TestClock: stubClock{s}, MayLoseReplies: true, Node: "n1",
+		Log: s, Consumers: s, Meters: s, Schemas: s, TestClock: stubClock{s}, MayLoseReplies: true, Node: "n1",
 		Logger:         slog.New(slog.DiscardHandler),
 		Audit:          slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 		OnBackupReport: func(saved bool) error { return s.call("OnBackupReport", saved) },
@@ -366,6 +366,8 @@ func (s *stub) Schema(_ context.Context, topic string) (oncelog.Schema, error) {
 func (s *stub) SetSchema(_ context.Context, schema oncelog.Schema) ([]string, error) {
 	return result[[]string](s, "SetSchema", schema)
 }
+
+func (*stub) SchemaWarnings([]byte) []oncelog.Warning { return nil }
 
 func (s *stub) RemoveSchema(_ context.Context, topic string) ([]string, error) {
 	return result[[]string](s, "RemoveSchema", topic)

@@ -27,6 +27,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 	}
 	return httpapi.New(httpapi.Config{
 		Log:            n.service(),
+		Schemas:        &n.schemas,
 		Meters:         n.meters,
 		Consumers:      n.consumers,
 		Lineage:        n.lineage,

@@ -213,7 +213,7 @@ func TestNothingWaitsForAClosedNode(t *testing.T) {
 		"Meters":             errorOf(n.meters.Meters(ctx, oncelog.Linearizable)),
 		"ChangeMeter":        errorOf(n.local().ChangeMeter(ctx, "m", oncelog.MeterChange{})),
 		"RemoveMeter":        n.meters.RemoveMeter(ctx, "m"),
-		"Schemas":            errorOf(n.service().Schemas(ctx)),
+		"Schemas":            errorOf(n.schemas.Schemas(ctx)),
 		"Erasures":           errorOf(n.service().Erasures(ctx)),
 		"SetRetention":       n.service().SetRetention(ctx, oncelog.RetentionRule{Topic: "order", MaxEvents: 1}),
 		"Cluster":            errorOf(n.service().Cluster(ctx)),

@@ -37,11 +37,19 @@ func TestMain(m *testing.M) {
 
 // PublishBatch validates and publishes events, as the API does.
 func (s service) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	checked, err := wire.CheckedBatch(events)
-	if err != nil {
-		return nil, err
+	checked := make([]oncelog.Event, len(events))
+	for i, e := range events {
+		var err error
+		if checked[i], err = wire.Checked(e); err != nil {
+			return nil, fmt.Errorf("event %d: %w", i, err)
+		}
 	}
 	return s.publish(ctx, checked)
+}
+
+// EventByKey is a linearizable eventByKey.
+func (s service) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
+	return s.eventByKey(ctx, key, oncelog.Linearizable)
 }
 
 // publishWebhook stores an event even if a balance can't count it.
@@ -379,9 +387,9 @@ func TestPublishRefusesWhatIsNoEvent(t *testing.T) {
 	awaitReady(t, n)
 	bad := someEvent("a")
 	bad.Topic = ""
-	_, err := n.service().PublishBatch(t.Context(), []oncelog.Event{someEvent("fine"), bad})
+	_, err := n.local().PublishBatch(t.Context(), []oncelog.Event{someEvent("fine"), bad})
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
-	_, err = n.service().PublishBatch(t.Context(), nil)
+	_, err = n.local().PublishBatch(t.Context(), nil)
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 	for _, payload := range []string{``, `[]`, `{"a":1,"a":2}`, `{"a":"\ud800"}`, `{} {}`} {
 		bad := someEvent("a")

@@ -48,7 +48,7 @@ func startWatched(t *testing.T) *watched {
 	w.signer, err = inbox.NewSigner(secret)
 	require.NoError(t, err)
 	w.Node, w.root = embed(t, c)
-	_, err = w.service().SetSchema(ctx, oncelog.Schema{Topic: "order", Document: []byte(`{"additionalProperties":false}`)})
+	_, err = w.schemas.SetSchema(ctx, oncelog.Schema{Topic: "order", Document: []byte(`{"additionalProperties":false}`)})
 	require.NoError(t, err)
 	_, err = w.root.CreateMeter(ctx, oncelog.Meter{
 		Name: "wallet", Topics: []string{"usage"}, Sum: "usd", By: []string{"customer", "model"}, Grants: "grant",

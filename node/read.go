@@ -27,12 +27,8 @@ func (s service) Events(ctx context.Context, q oncelog.Query, c oncelog.Consiste
 	}
 }
 
-// EventByKey returns the event with a topic and an event_id. The error is an [oncelog.ErrNotFound] if the log
+// eventByKey returns the event with a topic and an event_id. The error is an [oncelog.ErrNotFound] if the log
 // has no such event, an [oncelog.ErrTrimmed] if retention removed it, or an [oncelog.ErrErased].
-func (s service) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
-	return s.eventByKey(ctx, key, oncelog.Linearizable)
-}
-
 func (s service) eventByKey(ctx context.Context, key oncelog.Key, c oncelog.Consistency) (oncelog.Record, error) {
 	if key.EventID == "" { // The query would select any event of the topic.
 		return oncelog.Record{}, oncelog.ErrNotFound

@@ -8,7 +8,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/schemas"
 	"github.com/oncelog/oncelog/node/rpc"
-	"github.com/oncelog/oncelog/node/schema"
 )
 
 // watchSchemas keeps the registry up to date with the schemas that this node has applied.
@@ -54,31 +53,4 @@ func (n *Node) checkSchemas(ctx context.Context, events []oncelog.Event) error {
 		}
 	}
 	return n.schemas.Check(ctx, events)
-}
-
-// Schemas returns all schemas, sorted by topic. Like the other methods for schemas, it returns an
-// [oncelog.ErrNotReady] while a node runs a version without them.
-func (s service) Schemas(ctx context.Context) ([]oncelog.Schema, error) { return s.schemas.All(ctx) }
-
-// Schema returns the schema that was set for a topic, or for a prefix followed by *. The error is an
-// [oncelog.ErrNotFound] if there is none.
-func (s service) Schema(ctx context.Context, topic string) (oncelog.Schema, error) {
-	return s.schemas.Get(ctx, topic)
-}
-
-// SetSchema adds or replaces a schema. It returns the names of the nodes that haven't applied the
-// change within 3 s. The error is an [oncelog.ErrInvalid] if the schema is invalid, and an
-// [oncelog.ErrRefused] if there are already [oncelog.MaxSchemas].
-func (s service) SetSchema(ctx context.Context, schema oncelog.Schema) (pending []string, err error) {
-	return s.schemas.Set(ctx, schema)
-}
-
-// SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks,
-// such as a misspelled keyword.
-func (service) SchemaWarnings(document []byte) []oncelog.Warning { return schema.Warnings(document) }
-
-// RemoveSchema removes a schema. It returns the names of the nodes that haven't applied the change
-// within 3 s. The error is an [oncelog.ErrNotFound] if there is no such schema.
-func (s service) RemoveSchema(ctx context.Context, topic string) (pending []string, err error) {
-	return s.schemas.Remove(ctx, topic)
 }

@@ -17,13 +17,13 @@ func TestTheGoAPIChecksSchemas(t *testing.T) {
 	_, err := n.Publish(ctx, old)
 	require.NoError(t, err)
 
-	_, err = n.service().SetSchema(ctx, oncelog.Schema{Topic: old.Topic, Document: []byte(`{"type":"thing"}`)})
+	_, err = n.schemas.SetSchema(ctx, oncelog.Schema{Topic: old.Topic, Document: []byte(`{"type":"thing"}`)})
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 	s := oncelog.Schema{Topic: old.Topic, Document: []byte(`{"required": ["missing"]}`)}
-	pending, err := n.service().SetSchema(ctx, s)
+	pending, err := n.schemas.SetSchema(ctx, s)
 	require.NoError(t, err)
 	require.Empty(t, pending)
-	all, err := n.service().Schemas(ctx)
+	all, err := n.schemas.Schemas(ctx)
 	require.NoError(t, err)
 	require.Equal(t, []oncelog.Schema{s}, all)
 
@@ -48,9 +48,9 @@ func TestTheGoAPIChecksSchemas(t *testing.T) {
 	require.NoError(t, err)
 	requireDuplicate(true)
 
-	_, err = n.service().RemoveSchema(ctx, old.Topic)
+	_, err = n.schemas.RemoveSchema(ctx, old.Topic)
 	require.NoError(t, err)
-	_, err = n.service().RemoveSchema(ctx, old.Topic)
+	_, err = n.schemas.RemoveSchema(ctx, old.Topic)
 	require.ErrorIs(t, err, oncelog.ErrNotFound)
 	_, err = n.Publish(ctx, someEvent("new"))
 	require.NoError(t, err)

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/go-json-experiment/json"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -27,19 +25,8 @@ func (c *Client) Rights(ctx context.Context) ([]access.Right, error) {
 	return session.Can, err
 }
 
-type permissions struct {
-	Can    []access.Right        `json:"can"`
-	Topics oncelog.TopicPatterns `json:"topics"`
-}
-
-func (c *Client) permissions(ctx context.Context) (permissions, error) {
-	var session permissions
-	err := c.do(ctx, request{method: http.MethodGet, path: "/session"}, func(text []byte) error {
-		if err := json.Unmarshal(text, &session); err != nil {
-			return fmt.Errorf("%w: %w", wire.ErrAnswer, err)
-		}
-		return nil
-	})
+func (c *Client) permissions(ctx context.Context) (wire.Permissions, error) {
+	session, err := ask(ctx, c, request{method: http.MethodGet, path: "/session"}, wire.Decode[wire.Permissions])
 	if err != nil {
 		return session, err
 	}

@@ -56,3 +56,12 @@ func (e *expiry) UnmarshalJSON(value []byte) (err error) {
 	}
 	return err
 }
+
+// Permissions is the response of GET /session.
+type Permissions struct {
+	// Name is the token's name, or "" if the sender has no valid token.
+	Name string         `json:"name,omitempty"`
+	Can  []access.Right `json:"can"`
+	// Topics is nil if the sender may use all topics.
+	Topics oncelog.TopicPatterns `json:"topics,omitempty"`
+}

@@ -48,9 +48,6 @@ func (Log) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatte
 	return query.Findings{}.With(query.Doubts(a)...)
 }
 
-// SchemaWarnings returns none.
-func (Log) SchemaWarnings([]byte) []oncelog.Warning { return nil }
-
 // NeededFields returns none.
 func (Log) NeededFields(string) []string { return nil }
 

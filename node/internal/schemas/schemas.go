@@ -83,8 +83,8 @@ func (r *Registry) latest(ctx context.Context) (map[string]*entry, error) {
 	return r.entries(), nil
 }
 
-// All returns the schemas, sorted by topic.
-func (r *Registry) All(ctx context.Context) (all []oncelog.Schema, err error) {
+// Schemas returns the schemas, sorted by topic.
+func (r *Registry) Schemas(ctx context.Context) (all []oncelog.Schema, err error) {
 	entries, err := r.latest(ctx)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		all = append(all, oncelog.Schema{Topic: name, Document: bytes.Clone(entries[name].document)})
@@ -92,8 +92,8 @@ func (r *Registry) All(ctx context.Context) (all []oncelog.Schema, err error) {
 	return all, err
 }
 
-// Get returns the schema that was set for a topic or a prefix.
-func (r *Registry) Get(ctx context.Context, topic string) (oncelog.Schema, error) {
+// Schema returns the schema that was set for a topic or a prefix.
+func (r *Registry) Schema(ctx context.Context, topic string) (oncelog.Schema, error) {
 	entries, err := r.latest(ctx)
 	if err != nil {
 		return oncelog.Schema{}, err
@@ -104,8 +104,8 @@ func (r *Registry) Get(ctx context.Context, topic string) (oncelog.Schema, error
 	return oncelog.Schema{Topic: topic, Document: bytes.Clone(entries[topic].document)}, nil
 }
 
-// Set adds or replaces a schema. It returns the names of the nodes that haven't applied the change.
-func (r *Registry) Set(ctx context.Context, s oncelog.Schema) (pending []string, err error) {
+// SetSchema adds or replaces a schema. It returns the names of the nodes that haven't applied the change.
+func (r *Registry) SetSchema(ctx context.Context, s oncelog.Schema) (pending []string, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
@@ -115,9 +115,12 @@ func (r *Registry) Set(ctx context.Context, s oncelog.Schema) (pending []string,
 	return r.change(ctx, s)
 }
 
-// Remove removes a schema. It returns the names of the nodes that haven't applied the change.
-func (r *Registry) Remove(ctx context.Context, topic string) (pending []string, err error) {
-	if _, err := r.Get(ctx, topic); err != nil {
+// SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks.
+func (*Registry) SchemaWarnings(document []byte) []oncelog.Warning { return schema.Warnings(document) }
+
+// RemoveSchema removes a schema. It returns the names of the nodes that haven't applied the change.
+func (r *Registry) RemoveSchema(ctx context.Context, topic string) (pending []string, err error) {
+	if _, err := r.Schema(ctx, topic); err != nil {
 		return nil, err
 	}
 	return r.change(ctx, oncelog.Schema{Topic: topic})

@@ -94,9 +94,9 @@ type Config struct {
 	// TempDir is where the results of lines wait for their clients, in unnamed files of up to 1 GiB in total. The
 	// default is the system's directory for temporary files.
 	TempDir string
-	// TempRoom returns how many more bytes these files may take now. Results that get no room in a file wait in memory,
+	// TempSpace returns how many more bytes these files may take now. Results that get no room in a file wait in memory,
 	// compressed, where they can use another half of MaxBufferedBytes. It may be nil.
-	TempRoom func() int64
+	TempSpace func() int64
 }
 
 // withDefaults returns c with the default for each zero field.
@@ -109,8 +109,8 @@ func (c Config) withDefaults() Config {
 	if c.Middleware == nil {
 		c.Middleware = func(h http.Handler) http.Handler { return h }
 	}
-	if c.TempRoom == nil {
-		c.TempRoom = func() int64 { return maxSpoolBytes }
+	if c.TempSpace == nil {
+		c.TempSpace = func() int64 { return maxSpoolBytes }
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now

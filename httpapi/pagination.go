@@ -21,8 +21,8 @@ const pageBytes = 1 << 20
 //
 // A filtered page that runs out of time ends early, and links to the events that weren't examined.
 func (a *eventsAnswer) writePage(ctx context.Context, p params, q oncelog.Query) error {
-	room := reservation{budget: a.server.pages}
-	defer room.release()
+	memory := reservation{budget: a.server.pages}
+	defer memory.release()
 	a.out.buf = append(a.out.buf, a.layout.open...)
 	probe := q
 	if probe.Limit < math.MaxInt {
@@ -50,7 +50,7 @@ func (a *eventsAnswer) writePage(ctx context.Context, p params, q oncelog.Query)
 		if !holding {
 			continue
 		}
-		if err := room.grow(len(a.out.buf)); err != nil {
+		if err := memory.grow(len(a.out.buf)); err != nil {
 			holding = false
 			continue
 		}

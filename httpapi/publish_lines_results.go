@@ -125,8 +125,8 @@ func (r *lineResults) finish(err error) error {
 	// broken response keeps a client such as curl from reporting success.
 	isCutOff := r.begun && (st.brokeOff || isPartialFile)
 	if err != nil {
-		_, lacksRoom := errors.AsType[*spoolError](err)
-		if !r.begun && (!st.accepted || lacksRoom) {
+		_, lacksSpace := errors.AsType[*spoolError](err)
+		if !r.begun && (!st.accepted || lacksSpace) {
 			st.abandonBody(r.out.w)
 			return err
 		}

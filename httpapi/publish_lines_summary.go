@@ -50,7 +50,7 @@ func (s *lineSummary) add(results []lineResult, receipts []oncelog.Receipt) erro
 			continue
 		}
 		s.Invalid++
-		if s.hasRoom() {
+		if s.hasSpace() {
 			s.list(wire.AppendInvalidLine(nil, result.line, result.errors))
 		}
 	}
@@ -69,13 +69,13 @@ func (s *lineSummary) addReceipt(line int, r *oncelog.Receipt) {
 	if r.Conflict {
 		s.Conflicts++
 	}
-	if (r.Status == oncelog.Refused || r.Conflict) && s.hasRoom() {
+	if (r.Status == oncelog.Refused || r.Conflict) && s.hasSpace() {
 		members := bytes.TrimSuffix(wire.AppendReceipt(nil, r), []byte("}"))
 		s.list(fmt.Appendf(members, `,"line":%d}`, line))
 	}
 }
 
-func (s *lineSummary) hasRoom() bool {
+func (s *lineSummary) hasSpace() bool {
 	return len(s.Rejected) < maxRejectedLines && s.rejectedBytes < maxRejectedBytes
 }
 

@@ -97,7 +97,7 @@ func New(cfg Config) (*Server, error) {
 		conns: conns.NewSet(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
 		slowQueries: newSlowQueryCounter(),
 		spool: spool.NewSpace(spool.Limits{
-			Dir: cfg.TempDir, Room: cfg.TempRoom, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,
+			Dir: cfg.TempDir, FreeBytes: cfg.TempSpace, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,
 			// This can't be a part of memory, because many uploads use all of that to read ahead.
 			MemoryBytes: cfg.MaxBufferedBytes / 2,
 		}),

@@ -52,7 +52,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		ShutdownDelay:  n.config.ShutdownDelay,
 		MaxConnections: most,
 		TempDir:        n.config.DataDir,
-		TempRoom:       n.tempSpace,
+		TempSpace:      n.tempSpace,
 	})
 }
 

@@ -197,10 +197,10 @@ func New(targets []string, options ...Option) (*Client, error) {
 	c.lines.New = func() any { return new(lines) }
 	c.holds = new(openHolds)
 	if s.joins && s.retry {
-		c.joiner = &joiner{client: c, send: c.sendEvents, room: semaphore.NewWeighted(maxPublishBytes)}
-		room := semaphore.NewWeighted(maxPublishBytes)
-		c.checkJoiner = &joiner{client: c, send: c.sendEvents, room: room, isUrgent: true}
-		c.holdJoiner = &joiner{client: c, send: c.sendHolds, room: room, isUrgent: true}
+		c.joiner = &joiner{client: c, send: c.sendEvents, memory: semaphore.NewWeighted(maxPublishBytes)}
+		memory := semaphore.NewWeighted(maxPublishBytes)
+		c.checkJoiner = &joiner{client: c, send: c.sendEvents, memory: memory, isUrgent: true}
+		c.holdJoiner = &joiner{client: c, send: c.sendHolds, memory: memory, isUrgent: true}
 	}
 	if len(targets) == 0 {
 		return nil, errors.New("client: no targets")

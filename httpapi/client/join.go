@@ -41,8 +41,8 @@ type joiner struct {
 	client *Client
 	// send makes one attempt, and returns a result for each call.
 	send func(context.Context, exchangeFunc, []*call) ([]result, error)
-	// room is how much of maxPublishBytes is free.
-	room *semaphore.Weighted
+	// memory is how much of maxPublishBytes is free.
+	memory *semaphore.Weighted
 	// isUrgent is set for holds, settlements and events with limits.
 	isUrgent bool
 
@@ -99,12 +99,12 @@ type result struct {
 }
 
 // call sends a valid event or hold, whose JSON has about size bytes. It only calls encode once there is
-// room for that. ctx must have a deadline.
+// memory for that. ctx must have a deadline.
 func (j *joiner) call(ctx context.Context, key oncelog.Key, size int, encode func() ([]byte, error)) result {
-	if err := j.room.Acquire(ctx, int64(size)); err != nil {
+	if err := j.memory.Acquire(ctx, int64(size)); err != nil {
 		return result{err: &noAnswerError{ended(ctx), oncelog.ErrNotApplied}}
 	}
-	defer j.room.Release(int64(size))
+	defer j.memory.Release(int64(size))
 	text, err := encode()
 	if err != nil {
 		return result{err: err}
@@ -128,7 +128,7 @@ func (j *joiner) add(c *call, deadline time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	last := len(j.waiting) - 1
-	if last < 0 || !j.hasRoom(j.waiting[last], c) {
+	if last < 0 || !j.hasSpace(j.waiting[last], c) {
 		j.waiting = append(j.waiting, &batch{bytes: len("["), most: maxJoinedEvents})
 		last++
 	}
@@ -143,7 +143,7 @@ func (j *joiner) add(c *call, deadline time.Time) {
 	j.next()
 }
 
-func (j *joiner) hasRoom(b *batch, c *call) bool {
+func (j *joiner) hasSpace(b *batch, c *call) bool {
 	most := maxJoinedBytes
 	if j.isUrgent {
 		most = maxUrgentBytes

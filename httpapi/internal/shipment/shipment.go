@@ -189,7 +189,7 @@ func (s *Shipment) Add(e oncelog.Event) error {
 	s.size += len(e.Topic) + len(e.EventID) + len(e.Source)
 	s.resultSize += len(e.EventID)
 	if !s.inParts {
-		s.events = append(withRoom(s.events, oncelog.MaxBatchEvents+1), e)
+		s.events = append(withCapacity(s.events, oncelog.MaxBatchEvents+1), e)
 	}
 	return s.add(Result{Key: key})
 }
@@ -242,7 +242,7 @@ func (s *Shipment) add(r Result) error {
 	}
 	r.Topic = s.keep(r.Topic, previous.Topic)
 	r.Fault = s.keep(r.Fault, previous.Fault)
-	s.Results = append(withRoom(s.Results, MaxRecords), r)
+	s.Results = append(withCapacity(s.Results, MaxRecords), r)
 	return s.options.Reserve(s.Bytes())
 }
 
@@ -256,9 +256,9 @@ func (s *Shipment) keep(text, previous string) string {
 	return text
 }
 
-// withRoom returns a list with room for one more of at most longest records. append alone grows a
+// withCapacity returns a list with capacity for one more of at most longest records. append alone grows a
 // long list in small steps, which together allocate five times its size.
-func withRoom[T any](list []T, longest int) []T {
+func withCapacity[T any](list []T, longest int) []T {
 	if len(list) < cap(list) {
 		return list
 	}

@@ -28,8 +28,8 @@ var (
 type Limits struct {
 	// Dir is where the files are, or "" for the system's directory for temporary files.
 	Dir string
-	// Room returns how many more bytes the disk can spare now.
-	Room func() int64
+	// FreeBytes returns how many more bytes the disk can spare now.
+	FreeBytes func() int64
 
 	Files, FileBytes, MemoryBytes int64
 }
@@ -109,7 +109,7 @@ func (q *Queue) Spill() error {
 
 func (q *Queue) writeTail() (part, error) {
 	n := int64(len(q.tail))
-	if n > q.space.limits.Room() {
+	if n > q.space.limits.FreeBytes() {
 		return part{}, errNoDisk
 	}
 	if err := q.openFile(); err != nil {

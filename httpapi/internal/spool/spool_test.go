@@ -14,7 +14,7 @@ func TestAFullSpaceLosesNothingAndIsGivenBack(t *testing.T) {
 	const size = tailBytes + 1
 	dir, room, random := t.TempDir(), int64(0), rand.NewChaCha8([32]byte{})
 	// Random bytes don't shrink, so two parts fit into the file, and two into memory.
-	space := NewSpace(Limits{Dir: dir, Room: func() int64 { return room }, Files: 1, FileBytes: 2 * size, MemoryBytes: 5 * size / 2})
+	space := NewSpace(Limits{Dir: dir, FreeBytes: func() int64 { return room }, Files: 1, FileBytes: 2 * size, MemoryBytes: 5 * size / 2})
 	for _, isRead := range []bool{true, false, true} {
 		q := space.NewQueue()
 		var put, got []byte

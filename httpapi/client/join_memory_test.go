@@ -28,7 +28,7 @@ func TestTheEventsOfAllCallersAreBounded(t *testing.T) {
 		c, err := New([]string{"x"}, WithHTTPClient(&http.Client{Transport: silentTransport{}}))
 		require.NoError(t, err)
 		const room, calls = 1 << 20, 3 << 10
-		c.joiner.room = semaphore.NewWeighted(room) // instead of 64 MiB, which take long
+		c.joiner.memory = semaphore.NewWeighted(room) // instead of 64 MiB, which take long
 		payload := []byte(`{"x":"` + strings.Repeat("x", 1<<10) + `"}`)
 		var wg sync.WaitGroup
 		for i := range calls {

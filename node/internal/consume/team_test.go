@@ -173,7 +173,7 @@ func (tm *team) serve(r *http.Request) (text []byte, claimed wire.Claimed, err e
 		text, err = tm.serveAck(r.Context(), body)
 		return text, claimed, err
 	}
-	request, err := new(wire.Decoder).ClaimRequest(body)
+	request, err := wire.DecodeRequest[wire.ClaimRequest](new(wire.Decoder), body)
 	if err != nil {
 		return nil, claimed, err
 	}
@@ -182,7 +182,7 @@ func (tm *team) serve(r *http.Request) (text []byte, claimed wire.Claimed, err e
 }
 
 func (tm *team) serveAck(ctx context.Context, body []byte) ([]byte, error) {
-	a, err := new(wire.Decoder).Ack(body)
+	a, err := wire.DecodeRequest[wire.Ack](new(wire.Decoder), body)
 	if err != nil {
 		return nil, err
 	}

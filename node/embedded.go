@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // readyInterval is the time between two checks of WaitReady.
@@ -23,9 +24,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		if reason == nil {
 			return nil
 		}
-		select {
-		case <-time.After(readyInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, readyInterval) {
 			return fmt.Errorf("%w: node %s isn't ready: %w", ctx.Err(), n.config.Name, reason)
 		}
 	}

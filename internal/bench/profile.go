@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"runtime/pprof"
 	"time"
+
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // profileTime is how long each case is profiled, in whole seconds.
@@ -97,10 +99,8 @@ func profileSelf(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer pprof.StopCPUProfile()
-	select {
-	case <-time.After(profileTime):
-		return nil
-	case <-ctx.Done():
+	if !sleep.For(ctx, profileTime) {
 		return ctx.Err()
 	}
+	return nil
 }

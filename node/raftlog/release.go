@@ -5,6 +5,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 // Closing a file that has lost its name frees all its blocks in one go. With 1 GiB, that can occupy the disk for
@@ -29,9 +31,7 @@ func (p *purge) release(ctx context.Context, old *os.File) {
 		if err := p.do("release", func() error { return shorten(old, size) }); err != nil {
 			return
 		}
-		select {
-		case <-time.After(time.Since(begin)): // leave the disk to Raft for half of the time
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Since(begin)) { // leave the disk to Raft for half of the time
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/internal/invariant"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -242,13 +243,11 @@ func (r *Truncation) Run(ctx context.Context, group *raft.Raft, trailing uint64,
 			continue
 		}
 		logger.Warn("the log could not be truncated; it will be tried again", "error", err)
-		select {
-		// New entries can't be relied on to trigger the retry, because a full follower accepts none.
-		case <-time.After(snapshotRetry):
-			r.requestSnapshot()
-		case <-ctx.Done():
+		if !sleep.For(ctx, snapshotRetry) {
 			return
 		}
+		// New entries can't be relied on to trigger the retry, because a full follower accepts none.
+		r.requestSnapshot()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/gossip"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -309,9 +310,7 @@ func (r RaftLayer) redial(ctx context.Context, target uuid.UUID, known string) (
 		if err == nil || errors.Is(err, ErrRefused) {
 			return conn, err
 		}
-		select {
-		case <-time.After(RedialPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, RedialPause) {
 			return nil, err
 		}
 	}

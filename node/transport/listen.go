@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog/internal/loglimit"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -126,10 +127,7 @@ func (l *Listener) accept() {
 		if notLogged, ok := l.failedAccepts.Allow(logInterval); ok {
 			l.logger.Error("Raft port: accept failed", "error", err, "more_before", notLogged)
 		}
-		select {
-		case <-time.After(acceptPause):
-		case <-l.closing.Done():
-		}
+		sleep.For(l.closing, acceptPause)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/invariant"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/rpc"
 )
 
@@ -334,9 +335,7 @@ func (g *Group) announceCommits(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(quietTime):
-		case <-ctx.Done():
+		if !sleep.For(ctx, quietTime) {
 			return
 		}
 		_, next = g.FSM.Applied() // before the commit index is read, so that no entry is missed
@@ -401,9 +400,7 @@ func (g *Group) learnCommit(index, term uint64) {
 			g.Transport.handle(ctx, raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: request}, term)
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return
 		}
 	}

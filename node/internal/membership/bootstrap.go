@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/gossip"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/rpc"
@@ -66,9 +67,7 @@ func (c *Cluster) Enter(ctx context.Context) error {
 			c.Logger.Info("not in a cluster yet", "waiting_for", waiting)
 			report = now.Add(reportInterval)
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, interval) {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -54,9 +55,7 @@ func (d *DiskGuard) Run(ctx context.Context) {
 	interval = min(max(interval, minDiskInterval), diskInterval)
 	for {
 		d.Check(ctx)
-		select {
-		case <-time.After(UntilNext(interval)):
-		case <-ctx.Done():
+		if !sleep.For(ctx, UntilNext(interval)) {
 			return
 		}
 		if err := d.Cluster.Dir.CheckPresent(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/gossip"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/internal/lineage"
@@ -200,9 +201,7 @@ func (g *Guard) Await(ctx context.Context) error {
 		if err == nil || g.Err(err) != nil {
 			return err
 		}
-		select {
-		case <-time.After(rpc.RetryPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, rpc.RetryPause) {
 			return err
 		}
 	}

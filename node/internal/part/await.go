@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -34,9 +35,7 @@ func AwaitMembers(
 		if len(pending) == 0 && err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return pending
 		}
 	}

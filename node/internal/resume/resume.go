@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -69,12 +71,7 @@ func (b *Backoff) Wait(ctx context.Context, failure error) bool {
 	if waited >= patience {
 		return false
 	}
-	select {
-	case <-time.After(min(shortestPause+waited/2, longestPause)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, min(shortestPause+waited/2, longestPause))
 }
 
 type watchdogKey struct{}

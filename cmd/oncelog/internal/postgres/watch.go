@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -22,10 +24,8 @@ func (s *Sink) watch(ctx context.Context) (stop func()) {
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for begun := time.Now(); ; {
-			select {
-			case <-ctx.Done():
+			if !sleep.For(ctx, watchEvery) {
 				return
-			case <-time.After(watchEvery):
 			}
 			reason := s.obstacle(ctx)
 			if reason == nil && time.Since(begun) >= slow {

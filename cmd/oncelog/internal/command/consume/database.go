@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/internal/textfile"
 )
 
@@ -110,10 +111,7 @@ func (d *database) open(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(awayPause):
-		}
+		sleep.For(ctx, awayPause)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/internal/sleep"
 )
 
 const (
@@ -29,10 +30,8 @@ func (w *worker) keepCheckpoints(ctx context.Context, log *client.Client, consum
 	var background sync.WaitGroup
 	background.Go(func() {
 		for pause := leastCheckpointPause; ; {
-			select {
-			case <-ctx.Done():
+			if !sleep.For(ctx, pause) {
 				return
-			case <-time.After(pause):
 			}
 			pause = min(max(20*w.checkpoint(ctx), leastCheckpointPause), mostCheckpointPause)
 		}

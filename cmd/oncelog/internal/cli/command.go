@@ -19,7 +19,7 @@ const (
 	ExitConfig = 78
 )
 
-// Parent completes a command that does nothing but show its help and its subcommands.
+// Parent completes a command that has subcommands. It shows its help, unless the caller gives it something else to run.
 func Parent(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	cmd.Args, cmd.SuggestionsMinimumDistance = CheckCommand, 2
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }

@@ -13,8 +13,13 @@ type Confirmation struct{ Yes, DryRun bool }
 
 // Declare declares --yes and --dry-run.
 func (o *Confirmation) Declare(flags *pflag.FlagSet) {
-	flags.BoolVar(&o.Yes, "yes", false, "don't ask for confirmation")
+	YesVar(flags, &o.Yes)
 	flags.BoolVar(&o.DryRun, "dry-run", false, "only show what would happen")
+}
+
+// YesVar declares --yes.
+func YesVar(flags *pflag.FlagSet, yes *bool) {
+	flags.BoolVar(yes, "yes", false, "don't ask for confirmation")
 }
 
 // Confirm returns an error unless the user accepts a warning. A script must do that with --yes.

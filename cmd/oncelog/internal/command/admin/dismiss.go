@@ -35,7 +35,7 @@ confirm.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return dismiss(cmd.Context(), c, &q, yes) },
 	}
 	q.Declare(cmd.Flags())
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &yes)
 	return cmd
 }
 
@@ -81,10 +81,7 @@ func dismiss(ctx context.Context, c *console.Console, q *cli.ClientOptions, yes 
 func dismissChanges(
 	ctx context.Context, q *cli.ClientOptions, lost []oncelog.LostChange,
 ) (left []oncelog.LostChange, err error) {
-	ids := make([]string, len(lost))
-	for i, change := range lost {
-		ids[i] = change.ID
-	}
+	ids := cli.NamesOf(lost, func(change oncelog.LostChange) string { return change.ID })
 	err = q.Run(ctx, func(ctx context.Context, log *client.Client) (err error) {
 		left, err = log.Dismiss(ctx, ids)
 		return err

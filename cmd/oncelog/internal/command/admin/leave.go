@@ -66,7 +66,7 @@ On a terminal, you must enter the node's name to confirm.`,
 	}
 	q.Declare(cmd.Flags())
 	cmd.ValidArgsFunction = cli.Completion(&q.Targets, nodeNames)
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &yes)
 	cmd.Flags().BoolVar(&force, "force", false, "remove a dead node that you won't replace")
 	return cmd
 }

@@ -22,7 +22,7 @@ import (
 // NewRetentionCommand returns the command "oncelog retention".
 func NewRetentionCommand(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	cmd := q.Command(&cobra.Command{
+	cmd := cli.Parent(&cobra.Command{
 		Use:   "retention",
 		Short: "Show and set how long events are kept",
 		Long: `Show and set how long events are kept. Without a rule, all events are kept.
@@ -40,9 +40,8 @@ you confirm them or set them again.`,
   oncelog retention set 'invoice.*' --forever
   oncelog retention remove sensor
   oncelog retention confirm`,
-		Args:                       cli.CheckCommand,
-		SuggestionsMinimumDistance: 2,
-	}, func(ctx context.Context, log *client.Client, _ []string) error {
+	}, newRetentionSet(c), newRetentionRemove(c), newRetentionConfirm(c))
+	return q.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		rules, err := log.Retention(ctx)
 		if err != nil {
 			return err
@@ -50,8 +49,6 @@ you confirm them or set them again.`,
 		defer sayPausedMeters(ctx, c, log)
 		return ShowRetention(c, q.Output, rules)
 	})
-	cmd.AddCommand(newRetentionSet(c), newRetentionRemove(c), newRetentionConfirm(c))
-	return cmd
 }
 
 // allTopics replaces the name of the topic for the default rule.
@@ -189,7 +186,7 @@ with a new one. So the command also asks before keys can expire sooner.`,
 		"recognize duplicates for at least this long, and then let their keys expire (default forever)")
 	cmd.Flags().BoolVar(&rule.Forever, "forever", false, "keep all events, whatever a more general rule says")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &yes)
 	return cmd
 }
 
@@ -231,7 +228,7 @@ The command asks before that happens. Without a terminal, it then needs --yes.`,
 		cli.ShowRemoved(c, q.Output, map[string]any{"topic": topic}, "the rule of %s is removed", cmp.Or(topic, allTopics))
 		return nil
 	})
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &yes)
 	return cmd
 }
 

@@ -24,7 +24,7 @@ import (
 // NewSchemaCommand returns the command "oncelog schema".
 func NewSchemaCommand(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	cmd := q.Command(&cobra.Command{
+	cmd := cli.Parent(&cobra.Command{
 		Use:   "schema",
 		Short: "Show and set which payloads a topic accepts",
 		Long: `Show and set which payloads a topic accepts. Without a schema, it accepts any.
@@ -35,17 +35,14 @@ events that don't match. A retry of a stored event is still a duplicate.`,
 		Example: `  oncelog schema set usage usage.schema.json
   oncelog schema show usage
   oncelog schema remove usage`,
-		Args:                       cli.CheckCommand,
-		SuggestionsMinimumDistance: 2,
-	}, func(ctx context.Context, log *client.Client, _ []string) error {
+	}, newSchemaSet(c), newSchemaShow(c), newSchemaRemove(c))
+	return q.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		all, err := log.Schemas(ctx)
 		if err != nil {
 			return err
 		}
 		return showSchemas(c, q.Output, all)
 	})
-	cmd.AddCommand(newSchemaSet(c), newSchemaShow(c), newSchemaRemove(c))
-	return cmd
 }
 
 func showSchemas(c *console.Console, output string, all []oncelog.Schema) error {

@@ -56,7 +56,7 @@ On a terminal, you must enter "unfence" to confirm.`,
 		},
 	}
 	q.Declare(cmd.Flags())
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &yes)
 	cmd.Flags().BoolVar(&force, "force", false, "continue even if the other log is accepting events, too")
 	return cmd
 }

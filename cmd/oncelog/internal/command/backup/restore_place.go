@@ -59,7 +59,7 @@ func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
 		return cli.Usagef("--data-dir is required: an empty directory for the new node")
 	}
 	if err := datadir.CheckName(o.Name); err != nil {
-		return cli.Usagef("--%w", err)
+		return cli.FlagFault(err)
 	}
 	// An unset variable in a script must not restore everything, or turn a drill into the real thing.
 	for _, name := range []string{"until", "log", "cluster-name", settings.ConfigFlag} {

@@ -24,7 +24,7 @@ import (
 // NewConsumersCommand returns the command "oncelog consumers".
 func NewConsumersCommand(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	cmd := q.Command(&cobra.Command{
+	cmd := cli.Parent(&cobra.Command{
 		Use:   "consumers",
 		Short: "Show and manage consumers",
 		Long: `Show the consumers. The table shows how many events each consumer still has to
@@ -36,18 +36,15 @@ To create a consumer, run "oncelog consume".`,
   oncelog consumers show mailer
   oncelog consumers seek mailer 40000
   oncelog consumers dead mailer`,
-		Args:                       cli.CheckCommand,
-		SuggestionsMinimumDistance: 2,
-	}, func(ctx context.Context, log *client.Client, _ []string) error {
+	}, newConsumersShow(c), newConsumersSeek(c), newConsumersDead(c), newConsumersRemove(c),
+		newConsumersPause(c), newConsumersResume(c))
+	return q.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		consumers, err := log.Consumers(ctx)
 		if err != nil {
 			return err
 		}
 		return showConsumers(c, q.Output, consumers)
 	})
-	cmd.AddCommand(newConsumersShow(c), newConsumersSeek(c), newConsumersDead(c), newConsumersRemove(c),
-		newConsumersPause(c), newConsumersResume(c))
-	return cmd
 }
 
 func showConsumers(c *console.Console, output string, consumers []oncelog.Consumer) error {

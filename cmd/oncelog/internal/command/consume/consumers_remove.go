@@ -40,7 +40,7 @@ Without a terminal, it then needs --yes.`,
 		cli.ShowRemoved(c, q.Output, map[string]any{"name": name}, "%s is removed", name)
 		return nil
 	})
-	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &asking.Yes)
 	return cmd
 }
 

@@ -69,7 +69,7 @@ first. Without a terminal, it then needs --yes.`,
 		}
 		return nil
 	})
-	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &asking.Yes)
 	return cmd
 }
 

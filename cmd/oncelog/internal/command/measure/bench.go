@@ -39,7 +39,7 @@ The cases:
 		Args: cli.MaxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.Validate(); err != nil {
-				return cli.Usagef("--%w", err)
+				return cli.FlagFault(err)
 			}
 			return runBench(cmd.Context(), c, o, output)
 		},

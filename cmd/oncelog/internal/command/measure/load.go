@@ -64,7 +64,7 @@ command asks first, unless you set --topics.`,
 		"verify that every target has all events; if not, the exit status is 1")
 	flagtype.DurationVar(flags, &o.Settle, "settle", o.Settle,
 		"how long --verify waits for all targets to apply the same events")
-	flags.BoolVar(&o.asking.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(flags, &o.asking.Yes)
 	checksVar(flags, &o.checks)
 	cli.OutputVar(flags, &o.output)
 	return cmd
@@ -72,7 +72,7 @@ command asks first, unless you set --topics.`,
 
 func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 	if err := o.Validate(); err != nil {
-		return cli.Usagef("--%w", err)
+		return cli.FlagFault(err)
 	}
 	cli.SetGCPercent(cli.LoadGCPercent)
 	log, err := connect(o.targets, o.Concurrency)

@@ -47,7 +47,7 @@ never asks for a duration that is at least as long as the current one.`,
 		return o.set(ctx, c, log, args[0], args[1])
 	})
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show how many windows would be removed now")
-	cmd.Flags().BoolVar(&o.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &o.Yes)
 	return cmd
 }
 

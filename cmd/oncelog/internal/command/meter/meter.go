@@ -28,7 +28,7 @@ import (
 // NewCommand returns the command "oncelog meter".
 func NewCommand(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	cmd := q.Command(&cobra.Command{
+	cmd := cli.Parent(&cobra.Command{
 		Use:   "meter",
 		Short: "Keep totals and balances, and enforce limits",
 		Long: `Keep totals and balances that are always ready, and enforce limits.
@@ -46,19 +46,16 @@ the start of the node that responds.`,
 		Example: `  oncelog meter create tokens --topic usage --sum tokens --by customer
   oncelog publish -t usage --limit tokens=5000 '{"customer":"acme","tokens":12}'
   oncelog meter show tokens --where customer=acme`,
-		Args:                       cli.CheckCommand,
-		SuggestionsMinimumDistance: 2,
-	}, func(ctx context.Context, log *client.Client, _ []string) error {
+	}, newCreate(c), newShow(c), newStatement(c), newHistory(c),
+		newChange(c), newKeep(c), newThresholds(c), newForget(c), newRemove(c))
+	cmd.SetFlagErrorFunc(explainPercentileFlag)
+	return q.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		all, err := log.Meters(ctx, oncelog.Linearizable)
 		if err != nil {
 			return err
 		}
 		return showMeters(c, q.Output, all)
 	})
-	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
-		newChange(c), newKeep(c), newThresholds(c), newForget(c), newRemove(c))
-	cmd.SetFlagErrorFunc(explainPercentileFlag)
-	return cmd
 }
 
 func explainPercentileFlag(cmd *cobra.Command, err error) error {

@@ -58,7 +58,7 @@ usage or grants, or if it was changed, only a backup can bring it back.`,
 		sayHowToSetThresholds(c, name, m.Thresholds)
 		return nil
 	})
-	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &asking.Yes)
 	return cmd
 }
 

@@ -42,7 +42,7 @@ the first two topics, the command asks first.`,
 		Args: cli.MaxArgs(0),
 	}
 	cmd.Flags().IntVar(&days, "days", 30, "number of days, up to now")
-	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")
+	cli.YesVar(cmd.Flags(), &asking.Yes)
 	return o.Command(cmd, func(ctx context.Context, log *client.Client, _ []string) error {
 		if days < 1 || days > maxSampleDays {
 			return cli.Usagef("--days %d: must be 1 to %d", days, maxSampleDays)

@@ -45,16 +45,7 @@ type Dir struct {
 // Open locks the data directory of the node called name and counts this run. It creates the
 // directory if necessary, and a new identity if the directory is empty.
 func Open(dir, name string) (*Dir, error) {
-	if err := durable.MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if err := checkOwner(dir); err != nil {
-		return nil, err
-	}
-	if err := checkContents(dir); err != nil {
-		return nil, err
-	}
-	lock, err := lockDir(dir)
+	lock, err := makeAndLock(dir, checkContents)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +54,20 @@ func Open(dir, name string) (*Dir, error) {
 		return nil, errors.Join(err, durable.Release(lock))
 	}
 	return d, nil
+}
+
+// makeAndLock creates a directory if necessary, and locks it unless check rejects its contents.
+func makeAndLock(dir string, check func(dir string) error) (*os.File, error) {
+	if err := durable.MakeDir(dir); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	if err := checkOwner(dir); err != nil {
+		return nil, err
+	}
+	if err := check(dir); err != nil {
+		return nil, err
+	}
+	return lockDir(dir)
 }
 
 // Check returns an error if Open or NameCluster would reject the directory. An empty name matches

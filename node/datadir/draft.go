@@ -36,16 +36,7 @@ type Draft struct {
 // with Finish or Discard.
 func Create(dir string) (*Draft, error) {
 	made := isAbsent(dir)
-	if err := durable.MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if err := checkOwner(dir); err != nil {
-		return nil, err
-	}
-	if err := checkEmpty(dir); err != nil {
-		return nil, err
-	}
-	lock, err := lockDir(dir)
+	lock, err := makeAndLock(dir, checkEmpty)
 	if err != nil {
 		return nil, err
 	}

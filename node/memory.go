@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -31,17 +32,14 @@ func (n *Node) memorySettings(m store.Memory) []memorySetting {
 }
 
 // memoryWarning returns "" unless a lack of memory slows this node down.
-func (n *Node) memoryWarning(m store.Memory) (warning string) {
+func (n *Node) memoryWarning(m store.Memory) string {
+	var warnings []string
 	for _, s := range n.memorySettings(m) {
-		if !s.isShort || !s.matters {
-			continue
+		if s.isShort && s.matters {
+			warnings = append(warnings, fmt.Sprintf("%s, so raise %s %s", s.effect, s.name, s.remedy))
 		}
-		if warning != "" {
-			warning += "; "
-		}
-		warning += fmt.Sprintf("%s, so raise %s %s", s.effect, s.name, s.remedy)
 	}
-	return warning
+	return strings.Join(warnings, "; ")
 }
 
 // scrapeMemory reports the store's memory to Prometheus.

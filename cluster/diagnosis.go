@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-
-	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // diagnosisLines is how many lines of each node's output a diagnosis shows.
@@ -50,9 +48,7 @@ func (n *Node) condition() string {
 }
 
 func (n *Node) view(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
-	defer cancel()
-	view, err := n.client.Cluster(ctx)
+	view, err := n.cluster(ctx)
 	if err != nil {
 		return err.Error()
 	}

@@ -64,9 +64,7 @@ func (c *Cluster) Links(ctx context.Context) (*Links, error) {
 
 // identities returns the nodes' ids by name, as this node knows them.
 func (n *Node) identities(ctx context.Context, nodes []*Node) (map[string]uuid.UUID, error) {
-	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
-	defer cancel()
-	view, err := n.client.Cluster(ctx)
+	view, err := n.cluster(ctx)
 	if err != nil {
 		return nil, err
 	}

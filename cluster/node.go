@@ -249,8 +249,8 @@ func (n *Node) Stop(ctx context.Context) error {
 // SIGTERM, that isn't an error: a process that has just started doesn't handle it yet, and has
 // nothing to clean up.
 func endedBy(err error, s syscall.Signal) bool {
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	if !ok {
 		return false
 	}
 	status, ok := exit.Sys().(syscall.WaitStatus)

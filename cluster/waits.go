@@ -103,9 +103,7 @@ func (c *Cluster) leader(ctx context.Context, what string, among func() []*Node)
 
 // leaderBy returns the leader that a node follows.
 func (c *Cluster) leaderBy(ctx context.Context, n *Node) (*Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
-	defer cancel()
-	view, err := n.client.Cluster(ctx)
+	view, err := n.cluster(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -151,4 +149,10 @@ func (n *Node) stats(ctx context.Context, consistency oncelog.Consistency) (once
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	return n.client.Stats(ctx, consistency)
+}
+
+func (n *Node) cluster(ctx context.Context) (oncelog.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	return n.client.Cluster(ctx)
 }

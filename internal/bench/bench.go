@@ -229,12 +229,8 @@ func (b *benchmark) delay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, from := range b.Nodes() {
-		for _, to := range b.Nodes() {
-			if from != to {
-				links.Between(from, to).Delay(b.options.Delay)
-			}
-		}
+	for _, n := range b.Nodes() {
+		links.Delay(n, b.options.Delay)
 	}
 	return nil
 }

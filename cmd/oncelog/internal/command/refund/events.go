@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -73,11 +74,11 @@ func (o *command) askAll(ctx context.Context, events []*event, dryRun bool) erro
 	}
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(concurrency)
-	for i := 0; i < len(charges); i += batchSize {
+	for batch := range slices.Chunk(charges, batchSize) {
 		if ctx.Err() != nil {
 			return cmp.Or(asking.Wait(), context.Cause(ctx))
 		}
-		asking.Go(func() error { return o.askBatch(ctx, charges[i:min(i+batchSize, len(charges))], dryRun) })
+		asking.Go(func() error { return o.askBatch(ctx, batch, dryRun) })
 	}
 	return asking.Wait()
 }

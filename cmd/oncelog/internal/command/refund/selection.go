@@ -91,11 +91,11 @@ func (o *command) findRefunded(ctx context.Context) (events []*event, _ error) {
 func (o *command) selectedTopics(ctx context.Context) ([]string, error) {
 	topics := slices.Clone(o.Query.Topics)
 	if len(topics) == 0 {
-		all, err := o.log.Topics(ctx)
+		all, err := cli.TopicNames(ctx, o.log)
 		if err != nil {
 			return nil, err
 		}
-		topics = cli.NamesOf(all, func(t oncelog.TopicStats) string { return t.Topic })
+		topics = all
 	}
 	slices.Sort(topics)
 	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool {

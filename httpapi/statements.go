@@ -59,14 +59,12 @@ func (s *Server) meterStatement(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q, err := read.params.statementQuery()
-	if err != nil {
-		return err
-	}
+	var q oncelog.StatementQuery
 	var by []string
-	plan := func(m *oncelog.Meter, _ *time.Location) (oncelog.StatementQuery, error) {
+	plan := func(m *oncelog.Meter, _ *time.Location) (_ oncelog.StatementQuery, err error) {
 		by = m.By
-		return q, nil
+		q, err = read.params.statementQuery()
+		return q, err
 	}
 	const late = "the statement wasn't ready within the Request-Timeout of %v; allow more time, or select groups with where"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
@@ -111,11 +109,11 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q, err := read.params.historyQuery()
-	if err != nil {
-		return err
+	var q oncelog.HistoryQuery
+	plan := func(*oncelog.Meter, *time.Location) (_ oncelog.HistoryQuery, err error) {
+		q, err = read.params.historyQuery()
+		return q, err
 	}
-	plan := func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error) { return q, nil }
 	const late = "the history wasn't ready within the Request-Timeout of %v; allow more time, or index the meter's field"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
 		return s.meters.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {

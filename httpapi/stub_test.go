@@ -131,8 +131,10 @@ func fill(v reflect.Value, name string) {
 	n := int64(crc32.ChecksumIEEE([]byte(name))%90 + 2)
 	for _, fixed := range []any{
 		stubTime.Add(time.Duration(n) * time.Hour), time.Duration(n) * time.Second, json.RawMessage(`{"n":1}`),
-		oncelog.TopicPatterns{stubTopic}, oncelog.Limits(nil), oncelog.Stored, oncelog.MeterTotals{}.With("tokens", "7"),
-		oncelog.MeterTimes{}.With("tokens", stubTime), oncelog.Value{Text: "acme"},
+		oncelog.TopicPatterns{stubTopic},
+		oncelog.Limits(nil), oncelog.Stored, oncelog.MeterTotals{}.With("tokens", "7"),
+		oncelog.MeterTimes{}.With("tokens", stubTime),
+		oncelog.Value{Text: "acme"},
 	} {
 		if v.Type() == reflect.TypeOf(fixed) {
 			v.Set(reflect.ValueOf(fixed))

@@ -141,7 +141,6 @@ func TestSession(t *testing.T) {
 	require.Equal(t, 404, call(t, new(fakeLog), "POST", "/session", "").Code, "without a secret there is no login")
 }
 
-
 func TestTokenIsMadeAndRevoked(t *testing.T) {
 	t.Parallel()
 	s := newTokenServer(t, new(fakeLog))

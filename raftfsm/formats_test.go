@@ -78,5 +78,5 @@ func TestTheFormatsRiseToTheStoresLatestVersion(t *testing.T) {
 		isHidden := kind > KindErasures && f.store == earlier.store && f.inUse == nil
 		require.False(t, isHidden, "kind %d needs a version of its own, or inUse", kind)
 	}
-	require.EqualValues(t, formats[LatestKind].store, version.Latest, "version.Latest")
+	require.EqualValues(t, version.Latest, formats[LatestKind].store, "version.Latest")
 }

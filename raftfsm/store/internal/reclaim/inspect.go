@@ -12,9 +12,12 @@ import (
 
 // The store's tests size their data by these constants.
 const (
-	RangeBlocks, ShrinkSpan      = rangeBlocks, shrinkSpan
-	JoinedTables, StrandedTables = joinedTables, strandedTables
-	SweepWindow, RestFactor      = sweepWindow, restFactor
+	RangeBlocks    = rangeBlocks
+	ShrinkSpan     = shrinkSpan
+	JoinedTables   = joinedTables
+	StrandedTables = strandedTables
+	SweepWindow    = sweepWindow
+	RestFactor     = restFactor
 )
 
 // Steps lets the store's tests run single steps, while [Reclaimer.KeepDeleting] isn't running. Most fields are the

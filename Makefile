@@ -64,7 +64,7 @@ demo: build-quick ## a cluster under load, its leader killed after 5 s and broug
 tour: ## follow one event through three nodes, and see which code handles it
 	@$(GO_TEST) ./cluster/clustertest -run Tour -v
 
-# Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
+# CPU time limits this target. Still, tests of nodes also wait, so more packages run at once than there are cores, the slowest first.
 # Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
 .PHONY: test
 test: export TMPDIR ?= $(FAST_TMPDIR)
@@ -141,13 +141,18 @@ test-short: ## the quick tests of the parts: those that start no nodes and compu
 		$$(go list ./... | grep -Ev '/oncelog/(cluster|cmd|docs)(/|$$)|/node$$')
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
+# The tests that call testenv.Long come first. Like those of "make test", they sync a lot, so their files are in memory.
 # As in "make test", the packages that wait the longest come first. The tests in ALONE depend on the speed of real nodes.
 .PHONY: test-long
 test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
+test-long: MARKED = $(shell grep -rl --include='*_test.go' 'testenv.Long(t)' .)
+test-long: MARKED_NAMES = $(shell grep -hB1 'testenv.Long(t)' $(MARKED) | grep -o '^func Test[[:alnum:]_]*' | cut -c6- | paste -sd'|' -)
 test-long: ALONE = TestTheSessionOfTheReadme|TestSlowExplainsWhyTheLeaderStays
 test-long: ## the long tests
+	@$(WITH_PROGRAM) TMPDIR=$${TMPDIR:-$(FAST_TMPDIR)} $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -timeout 20m \
+		-run '^($(MARKED_NAMES))$$' $(sort $(dir $(MARKED)))
 	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
 		-skip '^($(ALONE))$$' ./cluster/e2e/scenarios ./cluster/e2e/page ./cluster/e2e/interop/packages ./cmd/oncelog/internal/acceptance ./node \
 		$(sort $(dir $(FILES)))

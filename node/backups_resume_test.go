@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -137,6 +138,7 @@ func TestARestoreAsksAfterAnUnfence(t *testing.T) {
 }
 
 func TestAnElectionOrAnOutageInTheOldClusterCallsNoRestoreOff(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		to := place.Directory(t.TempDir())

@@ -106,6 +106,7 @@ func requireOneFolder(t *testing.T, p place.Place, fulls int) {
 }
 
 func TestAllNodesKeepWhatIsNotCopied(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		to := &brokenPlace{Place: place.Directory(t.TempDir())}
@@ -222,6 +223,7 @@ func TestNothingIsWrittenToADirectoryWithoutItsMarker(t *testing.T) {
 }
 
 func TestARolledBackDiskGetsItsOwnFolder(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := aloneWith(t, place.Directory(t.TempDir()))
 	n := startAlone(t, c)

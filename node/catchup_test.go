@@ -105,6 +105,7 @@ func (a *absence) end() (copies uint64) {
 }
 
 func TestANodeGetsOnlyWhatItHasMissed(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		a := startAbsence(t, largeStore, func(*Config) {})
@@ -141,6 +142,7 @@ func TestANodeGetsOnlyWhatItHasMissed(t *testing.T) {
 }
 
 func TestEntriesAreOnlyKeptWithinLimits(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	t.Run("the setting", func(t *testing.T) {
 		t.Parallel()

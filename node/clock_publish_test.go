@@ -247,6 +247,7 @@ func TestClocksThatJumpDuringTheirComparisonStillAgree(t *testing.T) {
 }
 
 func TestOneWrongClockRejectsNoGoodEvent(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		s := startSkewed(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -30,6 +31,7 @@ func indexDir(c Config) string { return filepath.Join(c.DataDir, "store", "index
 
 // Two nodes stay up, and one is down during the erasure.
 func TestAnErasureReachesTheColumnsOfEveryNode(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, columns := range map[string][]string{"the setting stays": {"password"}, "the setting is removed": nil} {
 		t.Run(name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // keyed returns events with ten different customers in turn.
@@ -287,6 +288,7 @@ func TestTheLogsOwnTimeOutlivesItsLeader(t *testing.T) {
 
 // Waiting workers write nothing to the log, and an event wakes only one worker per node.
 func TestWaitingMembersWriteNothing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)

@@ -93,6 +93,7 @@ func (c *copying) requirePurged() {
 }
 
 func TestACopyContinuesAfterARestartAndAnErasure(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		c := needCopy(t, time.Hour)
@@ -111,6 +112,7 @@ func TestACopyContinuesAfterARestartAndAnErasure(t *testing.T) {
 }
 
 func TestANodeWithoutRoomIsSentNothing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		c := needCopy(t, time.Second)
@@ -137,6 +139,7 @@ func (l lateLog) StoreLogs(entries []*raft.Log) error {
 }
 
 func TestAPurgeDuringALongCopyForcesNoOtherCopy(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {

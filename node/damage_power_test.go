@@ -117,6 +117,7 @@ func startOrKeep(t *testing.T, c Config) (*Node, error) {
 
 // ONCELOG_DAMAGE=all tries every damage instead of a sample, and 200 random bits.
 func TestAPowerLossAndOneDamagedFileCostASingleNodeNothing(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
 	for hasJournal, always := range map[bool][]string{
@@ -182,6 +183,7 @@ func powerDamages(hasJournal bool) []damage {
 }
 
 func TestASingleNodeStopsAtAGapInItsJournal(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for flushed, kept := range map[bool]int{false: 1, true: 3} {
 		u := unplug(t, true, flushed)
@@ -205,6 +207,7 @@ func TestASingleNodeStopsAtAGapInItsJournal(t *testing.T) {
 
 // The store is ahead of the Raft log, so a start would drop that log.
 func TestAnotherClustersStoreLeavesTheLogAlone(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c, other := testNode(t, "alone"), unplug(t, false, true)
 	crashWithJournal(t, c)

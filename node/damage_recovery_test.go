@@ -14,6 +14,7 @@ import (
 // One node is dead, and a file of one survivor is damaged. The operator lists both survivors in
 // peers.json. If the damaged one stops, the operator repeats the recovery without it.
 func TestARecoveryWithOneDamagedFileLosesNothing(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
 	survivable := []string{"raft.db newest meta page", "raft.db older"}

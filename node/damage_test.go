@@ -32,6 +32,7 @@ const damageVariable = "ONCELOG_DAMAGE"
 // they could elect a leader without the intact node. Nothing that was acknowledged is lost, and only
 // the damaged node may stop.
 func TestOneDamagedFileLosesNothing(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
 	for i, s := range []struct {
@@ -322,6 +323,7 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 // A power failure can garble the page that each disk was writing. Every node then has evidence of a
 // loss, but together they have everything.
 func TestAClusterResumesAfterTornWritesOnAllNodes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -97,6 +98,7 @@ func (l *load) await(t *testing.T, more int64) {
 // of the other nodes see no error. When the disk works again, the node catches up under the same
 // leader.
 func TestADiskThatFailsStopsItsNodeAlone(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for _, test := range []struct {
 		who   string
@@ -159,6 +161,7 @@ func (l refusingLog) StoreLogs(logs []*raft.Log) error {
 // This is hashicorp/raft#612: with pipelining, a follower that had rejected one append could remain
 // behind until its leader was restarted.
 func TestAFollowerThatRefusesAppendsCatchesUp(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		rejections := map[string]*atomic.Int64{}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // pendingAfterRefusal publishes an event above its limit, and returns the nodes that are pending then.
@@ -52,6 +53,7 @@ func TestOnlyACustomersOwnRetriesKeepTheirErasurePending(t *testing.T) {
 }
 
 func TestPurgesOfRetriesTakeNoPlaceAmongTheErasures(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes, ctx := startCluster(t, func(c *Config) {

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -149,6 +150,7 @@ func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
 // An erasure costs a node that is down no full copy, unless it lacks an entry with the erased event
 // and stays away for too long.
 func TestANodeThatWasDownPurgesWhenItReturns(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, func(c *Config) { c.purgePause, c.purgePatience = time.Millisecond, time.Second })

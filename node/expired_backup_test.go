@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // removeAPassword publishes a password among kept events, and has --max-events remove it.
@@ -49,6 +50,7 @@ func backupHasPassword(t *testing.T, n *Node, c oncelog.Consistency) bool {
 }
 
 func TestABackupHasNoPayloadsThatWereRemovedBeforeIt(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	n := startAfterFirstRound(t, testNode(t, "alone"))
 	removeAPassword(t, n, "second")

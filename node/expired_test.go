@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -169,6 +170,7 @@ func TestRemovedPayloadsLeaveEveryFileWithinADay(t *testing.T) {
 }
 
 func TestARoundKeepsWhatAnAbsentFollowerNeeds(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		x := startExpiring(t)
@@ -196,6 +198,7 @@ func TestARoundKeepsWhatAnAbsentFollowerNeeds(t *testing.T) {
 }
 
 func TestAReturningNodeCatchesUpBeforeItsRound(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		x := startExpiring(t)
@@ -225,6 +228,7 @@ func TestAReturningNodeCatchesUpBeforeItsRound(t *testing.T) {
 }
 
 func TestARoundKeepsTheEntriesAfterACopy(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		x := startExpiring(t)
@@ -243,6 +247,7 @@ func TestARoundKeepsTheEntriesAfterACopy(t *testing.T) {
 
 // Without a test clock, a follower only knows the log's own time from its leader.
 func TestEachNodeHasARoundOnTheNextDay(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes, ctx := startCluster(t), t.Context()
@@ -282,6 +287,7 @@ func TestARoundKeepsTheDigestOfASingleNode(t *testing.T) {
 }
 
 func TestThereAreNoRoundsUntilRetentionRemovesSomething(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		x := startExpiring(t)
@@ -310,6 +316,7 @@ func nodeWithMeasuredDisk(t *testing.T) (Config, *atomic.Uint64) {
 
 // A sweep writes new tables before it frees the old ones, and a full disk would stop the node.
 func TestNoSweepBeginsOnANearlyFullDisk(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		c, free := nodeWithMeasuredDisk(t)
@@ -343,6 +350,7 @@ func TestNoSweepBeginsOnANearlyFullDisk(t *testing.T) {
 // A round copies the entries that the log keeps for someone. That must neither fill the disk, nor take the room
 // without which the node would drop those entries.
 func TestARoundWaitsForRoomToCopyTheRaftLog(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, factor := range map[string]float64{"the copy may not fit": 1.5, "the copy would displace the entries": 4.5} {
 		t.Run(name, func(t *testing.T) {

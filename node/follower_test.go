@@ -8,12 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // A follower whose store applies nothing accepts only a limited number of entries. The other nodes
 // keep running under the same leader. The follower catches up when its store works again.
 func TestAFollowerWhoseStoreLagsStaysSmall(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		disk := new(barrier)

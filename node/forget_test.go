@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestAnyFieldSelectsRowsToForget(t *testing.T) {
@@ -67,6 +68,7 @@ func TestAnyFieldSelectsRowsToForget(t *testing.T) {
 
 // A follower that was frozen resends what its clients have long since retried at another node.
 func TestARetryOfARefusedEventIsPurgedToo(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c, ctx := testNode(t, "alone"), t.Context()
 	c.purgePause = time.Hour

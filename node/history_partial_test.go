@@ -55,6 +55,7 @@ type comparison struct {
 }
 
 func TestAPartialHistoryHasTheFiguresOfTheCompleteOne(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
 	for seed := range uint64(testenv.Cases(4)) {

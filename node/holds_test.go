@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -143,6 +144,7 @@ type holder interface {
 
 // Many goroutines compete for few keys and a small allowance, so the client's batches mix all outcomes.
 func TestHoldsInGo(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	n := aFollower(startCluster(t))
 	caller{t, n}.defineMeter()

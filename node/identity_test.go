@@ -49,6 +49,7 @@ func TestACopyThatKnowsNobodyFindsTheOriginal(t *testing.T) {
 // Someone has moved a node by copying it, and forgotten the old directory. The old node starts
 // first, and the cluster accepts it. It yields to the node that has all events.
 func TestTheOlderOfTwoCopiesYields(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -83,6 +84,7 @@ func TestTheOlderOfTwoCopiesYields(t *testing.T) {
 // earlier copy, and the other one dies. The third node and the reset node form a majority, but
 // neither has the events. They must not continue without them.
 func TestANodeWhoseDiskWentBackDoesNotVoteItsEventsAway(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		var refused atomic.Int64
@@ -213,6 +215,7 @@ func TestARestoredNodeBesideItsClusterTakesNoEvents(t *testing.T) {
 // learns about the cluster from the other nodes' calls. It must not add a new node that knows no
 // other node, because that node would be missing from the cluster.
 func TestARestoredNodeThatKnowsNobodyTakesNoEvents(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -293,6 +296,7 @@ func TestAFounderThatWasWipedIsReplaced(t *testing.T) {
 // Three new test nodes have the address of another cluster with a name. They found their own
 // cluster, and a node without a cluster name joins neither of the two.
 func TestClustersWithNamesStayApart(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		named := func(name string) func(*Config) { return func(c *Config) { c.ClusterName = name } }

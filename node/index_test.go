@@ -30,6 +30,7 @@ func indexEntries(t *testing.T, c Config) (entries int64) {
 }
 
 func TestAnErasureReachesTheIndexOfANodeThatWasDown(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, func(c *Config) { c.Index = []string{"password"} })

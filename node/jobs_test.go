@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -143,6 +144,7 @@ func TestAnEventIsDueAfterItsConsumersDelay(t *testing.T) {
 }
 
 func TestOneWrongClockDoesNotMoveADueTime(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		offset          time.Duration
@@ -189,6 +191,7 @@ func startWithOffset(t *testing.T) ([]*restartable, func(*restartable, time.Dura
 }
 
 func TestEventsBecomeDueAfterALeadersClockWasAhead(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes, offset := startWithOffset(t)

@@ -140,6 +140,7 @@ func TestTheJournalWaitsForRoomOnTheDisk(t *testing.T) {
 
 // Holds and refused events are only in the Raft log, and the journal keeps them long after they have moved on.
 func TestErasuresReachTheJournal(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	nodes, ctx := startCluster(t, func(c *Config) { c.purgePause = time.Hour }), t.Context()
 	n := nodes[0].Node

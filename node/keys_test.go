@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -165,6 +166,7 @@ func TestKeysWaitForAnOpenHold(t *testing.T) {
 }
 
 func TestAGaugeShowsOverdueKeys(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		a := newAger(t)
@@ -184,6 +186,7 @@ func TestAGaugeShowsOverdueKeys(t *testing.T) {
 }
 
 func TestEarlierKeysExpireUnlessADateOrABalanceKeepsThem(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		a := newAger(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -44,6 +45,7 @@ func TestRepeatedTransfersToANodeThatIsBehindStopNoWrites(t *testing.T) {
 // A follower needs a copy of the store, and one of the leader's tables is corrupted. The leader must
 // find that out, report it, and let the intact node send the copy.
 func TestALeaderWithACorruptedStoreHandsOver(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, at := range map[string]func(size int64) int64{
 		"the follower rejects the copy": func(size int64) int64 { return size / 2 },

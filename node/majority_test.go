@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/internal/testkit/testlog"
 )
 
@@ -36,6 +37,7 @@ func readinessOf(t *testing.T, n *Node, between func(reason string)) (reasons []
 }
 
 func TestTheNextMachineMayGoOnceAReplacementIsReady(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -73,6 +75,7 @@ func TestAVoterIsReadyWhileAnotherNodeIsDown(t *testing.T) {
 }
 
 func TestANewNodeBecomesReadyUnderLoadNextToADistantOne(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t))
@@ -105,6 +108,7 @@ func keepPublishing(t *testing.T, leader *restartable, pause time.Duration) {
 
 // Gossip only notices a node's return some time after Raft.
 func TestARollingRestartGetsNoWarning(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		var output testlog.Buffer
@@ -120,6 +124,7 @@ func TestARollingRestartGetsNoWarning(t *testing.T) {
 
 // The leader never removes a predecessor that responds.
 func TestAReplacementIsReadyIfItsPredecessorHasComeBack(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, func(c *Config) { c.stableTime = 10 * time.Second })
@@ -143,6 +148,7 @@ func TestAReplacementIsReadyIfItsPredecessorHasComeBack(t *testing.T) {
 }
 
 func TestANodeWarnsIfItsStopEndsTheMajority(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const warning = "this stop leaves the running nodes without a majority"
 	for name, c := range map[string]struct {

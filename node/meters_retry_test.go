@@ -8,9 +8,11 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestARefusalSaysWhenToRetry(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	n, ctx := aFollower(startCluster(t)), t.Context()
 	topics := tokensMeter.Topics

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
@@ -17,6 +18,7 @@ import (
 const noWarnings = `"warnings":[]`
 
 func TestAMeterWarnsOfWindowsThatRetentionHadTouched(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	config, _, _ := noonNode(t) // on March 10
 	n, log := startMetered(t, config)
@@ -96,6 +98,7 @@ func TestAMeterWarnsOfALastValueFromTheFuture(t *testing.T) {
 }
 
 func TestMetersSayThatTheyWaitForDiskSpace(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	var free atomic.Uint64
 	free.Store(1 << 40)

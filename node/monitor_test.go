@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // frame contains the fields of a frame that the test needs.
@@ -58,6 +59,7 @@ func watchCluster(t *testing.T, n *Node, enough func(*frame) bool) {
 // Both other nodes show the new leader, the reason for the change, and how long clients have
 // waited.
 func TestTheDeathOfALeaderIsShownOnEveryNode(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)

@@ -8,9 +8,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestAStreamThatEndsBetweenLinesIsNoRejection(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		n := start(t, testNode(t, "alone"))

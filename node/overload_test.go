@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -85,6 +86,7 @@ var largePayload = fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', 32<<10))
 // Three nodes get more than ten times the requests that keep their disks busy. They reject some of
 // them, and tell the clients when to retry. In the end, each event is stored once.
 func TestTenTimesWhatIsPossible(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, func(c *Config) {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -31,6 +32,7 @@ func (d freezingDisk) StoreLogs(logs []*raft.Log) error {
 }
 
 func TestALeaderWhoseDiskKeepsFreezingHandsOver(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		var frozen atomic.Value

@@ -6,9 +6,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestAnIdleClusterSendsLittleButFindsAPathThatDropsJumboFrames(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t, withHandovers))

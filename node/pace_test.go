@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -65,6 +66,7 @@ func TestALeaderWithASlowDiskHandsOver(t *testing.T) {
 }
 
 func TestASlowLeaderThatMayNotHandOverSaysSo(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -118,6 +120,7 @@ func (d unevenDisk) StoreLogs(logs []*raft.Log) error {
 
 // Package pace tries many more cases, for days.
 func TestEqualDisksWithOutliersKeepTheirLeader(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, withHandovers, func(c *Config) {
@@ -150,6 +153,7 @@ func anotherRegion(int) time.Duration { return 32 * time.Millisecond }
 func (r *restartable) isLeading() bool { return r.group.State() == raft.Leader }
 
 func TestOneSlowWriteDoesNotDeposeANamedLeader(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t, withHandovers))
@@ -168,6 +172,7 @@ func TestOneSlowWriteDoesNotDeposeANamedLeader(t *testing.T) {
 }
 
 func TestALeaderThatHasLedWellDoesNotWaitToHandOver(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, withHandovers)
@@ -184,6 +189,7 @@ func TestALeaderThatHasLedWellDoesNotWaitToHandOver(t *testing.T) {
 }
 
 func TestADistantNodeOnlyLeadsDuringAFault(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t, withHandovers))
@@ -201,6 +207,7 @@ func TestADistantNodeOnlyLeadsDuringAFault(t *testing.T) {
 
 // A full queue delays each packet equally, like distance, but it follows the leader.
 func TestCloggedLinksDoNotSendLeadershipInCircles(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t, withHandovers)
@@ -222,6 +229,7 @@ func TestCloggedLinksDoNotSendLeadershipInCircles(t *testing.T) {
 }
 
 func TestALeaderWhosePathDropsJumboFramesHandsOver(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	_, err := security.Create(secret)
@@ -251,6 +259,7 @@ func TestALeaderWhosePathDropsJumboFramesHandsOver(t *testing.T) {
 }
 
 func TestHeavyPacketLossIsNotOnlyBlamedOnTheMTU(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t))
@@ -270,6 +279,7 @@ func TestHeavyPacketLossIsNotOnlyBlamedOnTheMTU(t *testing.T) {
 }
 
 func TestTheAdviceNamesTwoSlowDisks(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t, withHandovers))

@@ -91,6 +91,7 @@ func (s *subscriber) drawWeek(random *rand.Rand, today int, grantsLate bool) {
 }
 
 func TestAPeriodsUsageAgreesWithAListOfItsEvents(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	b, clock := startBooks(t)
 	random := rand.New(rand.NewPCG(1, 2))

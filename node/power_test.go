@@ -35,7 +35,7 @@ func TestPowerLossOfAllNodesLosesNothingAcknowledged(t *testing.T) {
 // A torn record is normal after a power loss. If the nodes took it for damage, two of them would wait for the
 // third.
 func TestTwoNodesElectALeaderAfterTornRecords(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Long(t)
 	t.Parallel()
 	testenv.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, 1, oftenTruncated, new(tally))

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/internal/testkit/testlog"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 	"github.com/oncelog/oncelog/node/internal/membership"
@@ -47,6 +48,7 @@ func largeEvents(name string, n int) []oncelog.Event {
 // If the API has responded with a 202, the events are stored, even if the node is stopped right
 // afterwards. This applies to a single node, a leader and a follower.
 func TestAStopStoresWhatWasPromised(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const batches, size = 10, 500
 	promise := func(t *testing.T, n *Node) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/internal/metrics"
@@ -41,6 +42,7 @@ func writePeers(t *testing.T, dir, text string) {
 // Two of three data directories are lost. The last node recovers alone and has every event that it
 // acknowledged. Two new nodes join it and get votes.
 func TestTheLastOfThreeRecoversAlone(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -129,6 +131,7 @@ func TestTwoSurvivorsRecoverTogether(t *testing.T) {
 // of the old voters, but no longer members. They detect this before Raft starts if they can reach
 // the other nodes at that time, and soon afterwards otherwise.
 func TestNodesThatWereGivenUpStayOut(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -193,6 +196,7 @@ func TestARecoveryThatWaitsForASurvivorTellsTheOthersApart(t *testing.T) {
 // Two of three nodes are lost, the third one continues alone, and then the two come back. They are
 // a majority of the old voters, but must neither accept events nor change the survivor's log.
 func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, replaced := range map[string]bool{"at once": false, "after two new nodes have joined": true} {
 		t.Run(name, func(t *testing.T) {

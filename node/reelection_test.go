@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -24,6 +25,7 @@ func (d slowVotesDisk) SetUint64(key []byte, value uint64) error {
 }
 
 func TestWritesResumeSoonAfterABriefNetworkFaultNextToAVerySlowFollower(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		leader, others := leaderOf(t, startCluster(t, withHandovers, func(c *Config) {

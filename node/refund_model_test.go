@@ -19,6 +19,7 @@ import (
 // One node gets random meters and events, and then refunds them. Another node goes through the same steps, but never gets
 // the refunded events. All sums must agree.
 func TestRefundedEventsAreAsIfNeverStored(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	testenv.Slow(t)
 	const seedsPerNode = oncelog.MaxMeters / metersPerStory

@@ -60,6 +60,7 @@ func requireStored(t *testing.T, n *Node, id string) {
 // back. The restored log continues and the old one accepts nothing, whether or not the restored log
 // uses an old member's address.
 func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, atHome := range map[string]bool{"at an old address": true, "at a new address": false} {
 		t.Run(name, func(t *testing.T) {
@@ -174,6 +175,7 @@ func TestAnErasureInALogThatYieldsIsNotLostInSilence(t *testing.T) {
 // Someone restores a backup while its cluster is running. The copy accepts events only if it has
 // its own cluster name.
 func TestABackupRestoredBesideItsClusterNeedsAName(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		nodes := startCluster(t)
@@ -291,6 +293,7 @@ func TestATestClusterStopsNoOtherLog(t *testing.T) {
 // Someone has restored two backups in separate networks, and both logs have accepted events. When
 // the networks are connected, neither log stops, and both report the problem.
 func TestTwoLogsThatHaveAcceptedEventsReportEachOther(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		old := start(t, testNode(t, "old"))

@@ -80,6 +80,7 @@ func TestAllMachinesAreLostTwiceWithABucket(t *testing.T) {
 }
 
 func TestAllMachinesAreLostTwiceWithADirectory(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	loseAllMachinesTwice(t, place.Directory(t.TempDir()))
 }
@@ -240,7 +241,7 @@ func filesIn(t *testing.T, dir, suffix string) []string {
 }
 
 func TestEachMomentOfAnEarlierPlaceIsRestored(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Long(t)
 	t.Parallel()
 	dir, states := unpackPlace(t)
 	from := place.Directory(dir)
@@ -298,6 +299,7 @@ func TestAnUndoWarnsIfItChangesAClosedMonth(t *testing.T) {
 }
 
 func TestEachFileOfAPlaceIsDamagedInTurn(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for kind, damage := range map[string]func(path string, data []byte) error{
 		"removed": func(path string, _ []byte) error { return os.Remove(path) },

@@ -9,12 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // Without the handover, a slow disk that doesn't hang only costs time: no client sees an error, no node
 // stops, and there is no election. A slow follower doesn't delay the other nodes, and catches up when its
 // disk is fast again.
 func TestASlowDiskIsOnlySlow(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -35,6 +36,7 @@ func withDiskReads(each time.Duration) func(*store.Options) {
 // Each new event costs a disk read, which allows 900 of them a second. One follower is even slower, and must not
 // fall behind. Package ingest tries many more loads.
 func TestBulkOnASlowStoreIsRejectedAndNoCheckFails(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		perSecond := map[string]time.Duration{"n1": 900, "n2": 900, "n3": 700}

@@ -9,10 +9,12 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/testkit/simnet"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // The leader's links carry its heartbeats, but no large entry. So it keeps its term, and commits nothing.
 func TestALeaderThatCannotCommitStillStops(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for _, publisher := range []string{"leader", "follower"} {
 		t.Run(publisher, func(t *testing.T) {

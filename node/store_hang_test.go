@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -30,6 +31,7 @@ func tablesBehind(b *barrier) vfs.FS {
 // The leader's store hangs, but its log doesn't, because it may be on another disk. The leader
 // can't apply anything and must stop.
 func TestAStoreThatHangsStopsItsNode(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		disk := new(barrier)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -106,6 +107,7 @@ func TestAConditionOnTheGroupFindsACauseAndItsNotice(t *testing.T) {
 
 // The fixture has a balance whose thresholds were set by version 0.9.0.
 func TestThresholdsKeepTheOldRulesUntilTheyChange(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const same = `{"notices":"billing","percent":[80],"balance":[5,0]}`
 	for path, body := range map[string]string{

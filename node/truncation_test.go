@@ -5,10 +5,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // A node still truncates its log if it is restarted often.
 func TestTruncationKnowsTheLogAtTheStart(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := testNode(t, "alone")
 	c.SnapshotBytes, c.TrailingBytes = 512<<10, 16<<10

@@ -13,11 +13,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/internal/ingest"
 )
 
 // The node has no room for bulk, so a call that counts as bulk, or waits behind it in the client, takes at least a second.
 func TestJoinedCallsDoNotBecomeBulk(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		n, log := embed(t, testNode(t, "alone"))

@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -364,6 +365,7 @@ func TestAViewWithATokenForOneTopic(t *testing.T) {
 }
 
 func TestAViewOfALongLog(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		n, _ := embed(t, testNode(t, "alone"))

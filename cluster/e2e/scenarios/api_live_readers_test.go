@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // arrivals records the positions of the events that a reader has received.
@@ -175,6 +176,7 @@ func (s *eventSource) moveTo(n *cluster.Node) error {
 // TestAsManyLiveReadersAsThereMayBe opens 1,024 live streams at one node. The node must refuse one
 // more, and clients must still be able to publish and read there.
 func TestAsManyLiveReadersAsThereMayBe(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const readers = 1024
 	c := rig.Patient(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -153,6 +154,7 @@ func TestLoadIsExact(t *testing.T) {
 }
 
 func TestLeaderKilledInMidLoad(t *testing.T) {
+	testenv.Long(t)
 	c := rig.Processes(t)
 	// The requests are small and slow enough that the leader is killed while the load is running.
 	tr := newTrial(t, c, func(cfg *loadgen.Config) { cfg.Batch, cfg.Concurrency, cfg.Rate = 20, 32, 5000 })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -27,6 +28,7 @@ type loss struct {
 
 // Does the same with a leader that is paused until the others have a new one.
 func TestLeaderPausedAgainAndAgain(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	loseLeaders(t, profiled(t), loss{"leader paused", (*cluster.Node).Pause, (*cluster.Node).Continue}, rig.NumberFromEnv(t, pausesVariable, 1))
 }

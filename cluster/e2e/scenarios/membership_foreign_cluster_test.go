@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // awaitSaid waits until one of the given nodes has logged a text.
@@ -56,6 +57,7 @@ func requireMembers(t *testing.T, c *cluster.Cluster, before oncelog.Cluster) {
 // Two nodes are started with each other's directories. Both must refuse to start, and must not
 // change anything. With their own directories, they must start again.
 func TestSwappedDirectoriesAreRefused(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := rig.Processes(t)
 	_, err := c.Nodes()[0].Client().Publish(t.Context(), rig.Event("before", "one"))

@@ -12,10 +12,12 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // Clients publish without waiting for receipts (202) while their node leaves the cluster.
 func TestANodeLeavesWithoutLosingAcceptedEvents(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	ctx := t.Context()
 	c := rig.InProcess(t, 3)

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/security"
 )
 
@@ -30,6 +31,7 @@ func securedProcesses(t *testing.T) *cluster.Cluster {
 
 // A node with another secret, or without one, can't join, and must log the reason within seconds.
 func TestANodeWithAnotherSecretSaysSo(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := securedProcesses(t)
 	for says, config := range map[string]security.Config{

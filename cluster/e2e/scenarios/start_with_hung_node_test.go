@@ -8,9 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestTwoNodesRestartWhileTheThirdHangs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := rig.Processes(t)
 	nodes := c.Nodes()

@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -31,6 +32,7 @@ func restartOnly(tb testing.TB, c *cluster.Cluster, nodes ...*cluster.Node) {
 
 // All nodes lose power, and one machine stays off. Only the log knows that machine's version.
 func TestTheFirstConsumerNeedsNoAbsentMachine(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := rig.Processes(t)
 	awaitRecord(t, c, raftfsm.LatestKind)

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/simulated"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // withJobs runs a test with a queue of jobs on virtual time.
@@ -228,6 +229,7 @@ func TestAWorkerThatCannotRunARetryContinuesOnceAnotherHas(t *testing.T) {
 // Two jobs crash their worker each time. Every seventh job fails until its last attempt, so a single
 // crash that counted against it would make it a dead letter.
 func TestOnlyTheJobsThatCrashAWorkerBecomeDeadLetters(t *testing.T) {
+	testenv.Long(t)
 	const attempts = 3
 	withJobs(t, oncelog.ConsumerSettings{Lease: time.Second, MaxAttempts: attempts}, func(t *testing.T, q *jobQueue) {
 		poisoned := []uint64{30, 75}

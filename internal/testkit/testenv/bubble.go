@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,8 +19,11 @@ import (
 func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	bubble, ended := make(chan string, 1), make(chan struct{})
+	// A check for leaked goroutines would find a watcher that is still collecting stacks.
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	defer close(ended)
-	go func() { watchBubble(t.Name(), <-bubble, ended) }()
+	watcher.Go(func() { watchBubble(t.Name(), <-bubble, ended) })
 	synctest.Test(t, func(t *testing.T) {
 		bubble <- string(bubbleInHeading.Find(debug.Stack()))
 		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))

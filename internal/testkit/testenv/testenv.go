@@ -30,6 +30,15 @@ func SkipShort(t *testing.T) {
 	}
 }
 
+// Long marks a long test that stays in the file of its subject. It must be the test's first statement, because
+// "make test-long" looks for it there. Unlike the tests in a file with the tag long, it also runs in "make race".
+func Long(t *testing.T) {
+	t.Helper()
+	if testing.Short() || !hasLongTag && !invariant.Race {
+		t.Skip(`long: "make test-long" runs it, and so does "go test -tags long"`)
+	}
+}
+
 // SetParallel lets n tests of a package run at the same time, unless the flag -parallel says
 // otherwise. Go's default is one test per core, which leaves the cores idle if the tests mostly wait
 // for nodes. Call it from TestMain.

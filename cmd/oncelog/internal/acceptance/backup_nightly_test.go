@@ -24,6 +24,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	backupcmd "github.com/oncelog/oncelog/cmd/oncelog/internal/command/backup"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node/backup"
 )
 
@@ -122,6 +123,7 @@ func startProxy(t *testing.T, node, path string, change func(*http.Response)) st
 }
 
 func TestTheTimerKeepsSevenBackups(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	node, _ := startNode(t)
 	dir := t.TempDir()

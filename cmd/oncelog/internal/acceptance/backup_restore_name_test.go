@@ -13,6 +13,7 @@ import (
 
 // A script for 0.6.0 starts the restored node as n1, and one for 0.7.0 starts it with the name in its settings.
 func TestARestoredNodeTakesItsNameAtItsFirstStart(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	to := t.TempDir()
 	old := startBackedUp(t, t.TempDir(), to)

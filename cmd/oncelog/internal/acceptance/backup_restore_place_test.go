@@ -52,6 +52,7 @@ func commandOf(t *testing.T, page, pattern string, replacements ...string) strin
 }
 
 func TestTheBackupsContinueAfterAnUndo(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	to, dir, later := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "later.jsonl")
 	old := startBackedUp(t, t.TempDir(), to)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // settingsFor returns the configuration file of a node with backups.
@@ -62,6 +63,7 @@ func lakeOf(t *testing.T, dir string) map[string]string {
 }
 
 func TestTheManualUndoesTheErasureOfABusyCustomer(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	to, dir, lake, later := t.TempDir(), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "later.jsonl")
 	old := startBackedUp(t, t.TempDir(), to)
@@ -119,6 +121,7 @@ func TestTheManualUndoesTheErasureOfABusyCustomer(t *testing.T) {
 }
 
 func TestAfterAnUndoANoticeKeepsItsWebhookID(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	to, dir, later := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "later.jsonl")
 	old := startBackedUp(t, t.TempDir(), to)
@@ -165,6 +168,7 @@ func deliverNotice(t *testing.T, url string) (webhookID, body string) {
 }
 
 func TestARestorePrintsTheCommandsThatItLeavesOut(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	to := t.TempDir()
 	old := startBackedUp(t, t.TempDir(), to)
@@ -220,6 +224,7 @@ func TestADrillCanBeAuditedAndRepeated(t *testing.T) {
 }
 
 func TestARestoreTakesTheNodesVariables(t *testing.T) {
+	testenv.Long(t)
 	to := t.TempDir()
 	for _, name := range []string{"blue", "green"} {
 		require.Equal(t, cli.ExitGood, startBackedUp(t, t.TempDir(), to, "--cluster-name", name).end())

@@ -116,8 +116,8 @@ a +any +1,000 +any
 // A stopped node's directory and a backup can be verified on a read-only disk, such as a snapshot
 // of a volume.
 func TestProofsOnAReadOnlyDisk(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
-	testenv.SkipShort(t)
 	const readOnly = `mount --bind "$1" "$1" && mount -o remount,bind,ro "$1" && shift && exec "$@"`
 	inside := func(dir string, args ...string) (string, error) {
 		args = append([]string{"-rm", "sh", "-c", readOnly, "sh", dir}, args...)

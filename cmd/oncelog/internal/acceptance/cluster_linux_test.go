@@ -73,8 +73,8 @@ func TestClusterLeavesAScriptItsInput(t *testing.T) {
 }
 
 func TestClusterObeysBehindTeeAndMake(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
-	testenv.SkipShort(t)
 	for _, script := range []string{"set -m; " + oneNodeCluster + " 2>&1 | tee", oneNodeCluster + " --typed; exit"} {
 		screen, wait := shellOnTerminal(t, script, t.TempDir())
 		readUntil(t, screen, "n1 leads")

@@ -68,6 +68,7 @@ func (p *typist) quit() (status int) {
 }
 
 func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p := startSession(t, "--data-dir", t.TempDir())
 	targets := "--targets=" + p.screen.Find(t, `n1 +\d+ +(\S+)`)
@@ -105,6 +106,7 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 }
 
 func TestCheckNoticesLostEvents(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	secret, config := filepath.Join(dir, "secret"), filepath.Join(dir, "oncelog.toml")

@@ -64,7 +64,7 @@ func TestCluster(t *testing.T) {
 // The nodes have a secret and use plain HTTP, as behind a proxy. All names are relative to a
 // directory with a space in its name, and the printed command works in any other directory.
 func TestAClusterWithSettingsOfItsOwn(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Long(t)
 	here := filepath.Join(t.TempDir(), "my cluster")
 	require.NoError(t, os.Mkdir(here, 0o700))
 	t.Chdir(here)

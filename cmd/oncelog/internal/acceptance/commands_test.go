@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // commandsWith returns the commands below cmd that have a flag, without the word "oncelog".
@@ -139,6 +140,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 
 // No command prints the password of a target, whatever is wrong with it.
 func TestNoCommandPrintsAPassword(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	// A connection's port has no listener, and nobody else can take it during the test.
 	url, _ := startNode(t)

@@ -34,6 +34,7 @@ func TestAScriptNeedsYesBeforeARuleRemovesEvents(t *testing.T) {
 }
 
 func TestAScriptNeedsYesBeforeAMeterLosesRows(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	run := runsAtNewNode(t)
 	for _, line := range []string{
@@ -106,6 +107,7 @@ func TestOnlyAStricterSettingNeedsYes(t *testing.T) {
 }
 
 func TestADeploymentCanBeRepeatedWithoutYes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	run := runsAtNewNode(t)
 	for range 3 {

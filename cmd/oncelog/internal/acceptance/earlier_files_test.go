@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // earlierFiles is a copy of the files that an earlier release has written. See testdata/earlier/README.md.
@@ -151,6 +152,7 @@ func TestAnEarlierContinuousBackupRestores(t *testing.T) {
 
 // The place has two folders. The newer one ends at position 3, and belongs to a restore that was called off.
 func TestAnEarlierRestoreStaysCalledOff(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, dataDir := range map[string]func(earlierFiles) string{
 		"the old node continues": func(f earlierFiles) string { return f.path("n1") },

@@ -7,11 +7,13 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // The orders 1 to 3 were sent, one row is set aside, and the orders 4 to 6 are waiting. The log already has
 // order 4, as if the relay had been killed before its commit.
 func TestAnEarlierOutboxSendsItsWaitingRowsOnce(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	f := unpackEarlierFiles(t, "outbox-0.13.0")
 	db := &outboxDB{postgrestest.New(t), t}
@@ -45,6 +47,7 @@ func TestAnEarlierOutboxSendsItsWaitingRowsOnce(t *testing.T) {
 
 // The dump ends at position 3, but both consumers have reached 6. Only the checkpoints can bring the rest back.
 func TestEarlierSinksResumeFromTheirCheckpoints(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	f := unpackEarlierFiles(t, "sink-0.13.0")
 	db := postgrestest.New(t)

@@ -220,6 +220,7 @@ func (r *randomUsage) selection() (args []string) {
 }
 
 func TestExportEraseRemovesWhatEraseRemoves(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	testenv.Slow(t)
 	node, _ := startNode(t)

@@ -32,8 +32,8 @@ const forgetfulVariable = "FORGETS_DUPLICATES"
 
 // The demo must notice that duplicates are stored.
 func TestDemoWithoutDeduplication(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
-	testenv.SkipShort(t)
 	t.Setenv(forgetfulVariable, "1")
 	f := do(t, "", "demo", "--events", "6000", "--rate", "2000", "--data-dir", t.TempDir())
 	require.Equal(t, cli.ExitFailed, f.status, "%s\n%s", f.out, f.err)

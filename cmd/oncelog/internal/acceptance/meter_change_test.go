@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // runsAtNewNode returns a function that runs a line. Two single quotes stand for an empty argument.
@@ -26,6 +27,7 @@ func runsAtNewNode(t *testing.T) func(status int, line string) result {
 }
 
 func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	run := runsAtNewNode(t)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme","cost":5,"status":200}`)

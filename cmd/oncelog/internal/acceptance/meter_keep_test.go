@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
@@ -54,6 +55,7 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 }
 
 func TestMinutesThatLookLikeMonthsAreRejected(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	run := runsAtNewNode(t)
 	run(cli.ExitGood, "meter create daily -t call --window day")

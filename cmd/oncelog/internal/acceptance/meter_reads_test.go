@@ -119,6 +119,7 @@ func TestSkippedEventsBelongToTheWholeMeter(t *testing.T) {
 }
 
 func TestMeterShowOnlyPointsAtEventsThatExist(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	run := runsAtNewNode(t)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme"}`)

@@ -354,7 +354,7 @@ func TestVerify(t *testing.T) {
 // More clients than the process may have open files hold a stream open. The node rejects some of
 // them, and can still open the files of its store.
 func TestClientsLeaveANodeItsFiles(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Long(t)
 	const files, clients = "256", 400
 	args := append([]string{"-c", "ulimit -n " + files + ` && exec "$0" "$@"`, os.Args[0]}, serveArgs(t.TempDir())...)
 	node := exec.CommandContext(t.Context(), "sh", append(args, "--memtable-mib", "1")...)

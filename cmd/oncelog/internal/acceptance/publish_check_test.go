@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // loader publishes to one topic.
@@ -67,6 +68,7 @@ func numbered(n int, rest string) (rows string) {
 
 // Each case is a file that must store nothing, and the nearest right use.
 func TestADoubtfulFileStoresNothing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	url, _ := startNode(t)
 	const byID, timed = "--event-id-from id", "--event-id-from id --timestamp-from at"

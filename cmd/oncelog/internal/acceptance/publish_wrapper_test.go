@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 const (
@@ -24,6 +25,7 @@ const (
 )
 
 func TestPublishStopsAtAWrapper(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	url, _ := startNode(t)
 	publish := func(input, flags string) result {

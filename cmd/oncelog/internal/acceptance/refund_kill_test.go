@@ -15,9 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 func TestAKilledBulkRefundContinuesWithoutRefundingTwice(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	address, _ := startNode(t)
 	s := shop{t, "--targets=" + address}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // shop runs commands at a node that has the balance wallet.
@@ -36,6 +37,7 @@ func (s shop) store(topic, id, day, payload string) {
 
 // The cases share a node, so each one has its own day.
 func TestRefundCatchesMistakes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	node := startCommand(t, serveArgs(t.TempDir())...)
 	target := "--targets=" + node.err.Find(t, `n1 serves (http://[0-9.:]+);`)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
 )
 
 // newReader returns a user whose node has three events of usage.
@@ -181,6 +182,7 @@ func TestASumLeavesOutNoAmount(t *testing.T) {
 }
 
 func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	u := newAPIUser(t)
 	u.run(createWalletWithRefunds, cli.ExitGood)

@@ -164,9 +164,9 @@ func TestTablesFitTheTerminal(t *testing.T) {
 
 // The demo kills the leader when a person presses Enter, and reports it.
 func TestDemoWaitsForEnter(t *testing.T) {
+	testenv.Long(t)
 	testenv.Slow(t)
 	t.Parallel()
-	testenv.SkipShort(t)
 	tty, shown := openTerminal(t)
 	ended := make(chan int, 1)
 	go func() {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -129,8 +130,16 @@ func unpackFixture(t *testing.T, name string, want any) (dir string) {
 	require.NoError(t, os.CopyFS(dir, archive))
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(text, want))
+	require.NoError(t, json.Unmarshal(withTaggedNames(text), want))
 	return dir
+}
+
+// withTaggedNames renames the fields that have got a JSON tag since some fixtures were written. Package json would skip them.
+func withTaggedNames(text []byte) []byte {
+	text = regexp.MustCompile(`("Field": .*\s*"Count": .*\s*)"FirstID"`).ReplaceAll(text, []byte(`$1"first_id"`))
+	return []byte(strings.NewReplacer(
+		`"MaxAge"`, `"max_age_seconds"`, `"MaxEvents"`, `"max_events"`, `"MaxBytes"`, `"max_bytes"`, `"KeepKeys"`, `"keep_keys_seconds"`,
+	).Replace(string(text)))
 }
 
 // fixtureKinds has the latest kind of command that each fixture uses, which tells the formats apart.

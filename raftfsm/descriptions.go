@@ -141,18 +141,11 @@ func describeTrim(o *Operation, _ meter.Set, _ []Operation) description {
 const listedRanges = 32
 
 func describeErasure(o *Operation, _ meter.Set, _ []Operation) (d description) {
-	e := o.requestedErasure()
+	e, doubtful := o.requestedErasure()
 	var parts []string
 	if n := len(e.IDs); n > 0 {
 		d.erased = e.IDs[n-1]
-		switch ranges := RangesOf(e.IDs); {
-		case n == 1:
-			parts = append(parts, fmt.Sprintf("the event at position %d", d.erased))
-		case len(ranges) <= listedRanges:
-			parts = append(parts, "the events at positions "+strings.Join(ranges, ", "))
-		default:
-			parts = append(parts, fmt.Sprintf("%d of the events at positions %d-%d", n, e.IDs[0], d.erased))
-		}
+		parts = append(parts, eventsAt(e.IDs))
 	}
 	if e.Expired {
 		parts = append(parts, "the remains of expired events")
@@ -161,7 +154,22 @@ func describeErasure(o *Operation, _ meter.Set, _ []Operation) (d description) {
 		d.text = "erase " + strings.Join(parts, ", and ")
 		d.request = e
 	}
+	if n := len(doubtful); n > 0 {
+		d.erased = max(d.erased, doubtful[n-1])
+		d.text += "; retention had already removed " + eventsAt(doubtful) + ", so only erase what the request itself named"
+	}
 	return d
+}
+
+// eventsAt names the events at sorted positions.
+func eventsAt(ids []uint64) string {
+	switch ranges := RangesOf(ids); {
+	case len(ids) == 1:
+		return fmt.Sprintf("the event at position %d", ids[0])
+	case len(ranges) <= listedRanges:
+		return "the events at positions " + strings.Join(ranges, ", ")
+	}
+	return fmt.Sprintf("%d of the events at positions %d-%d", len(ids), ids[0], ids[len(ids)-1])
 }
 
 // RangesOf returns the ranges of sorted positions, such as "3" and "5-9".
@@ -274,7 +282,8 @@ func describeForgetting(o *Operation, meters meter.Set, batch []Operation) descr
 		return d
 	}
 	if scope := scopeOfRows(m, append(meter.PrefixOf(m.Number), batch[n-2].Argument...)); scope.Fields != nil {
-		_, reason, _ := strings.Cut(batch[n-1].requestedErasure().Reason, "; ")
+		note, _ := batch[n-1].requestedErasure()
+		_, reason, _ := strings.Cut(note.Reason, "; ")
 		d.request = ForgetRequest{Meter: m.Name, Reason: reason, Fields: scope.Fields}
 	}
 	return d

@@ -86,17 +86,20 @@ func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 }
 
 // requestedErasure returns what a person has asked an EraseEvents to erase, so that they can repeat it in another log.
-func (o *Operation) requestedErasure() oncelog.Erasure {
+//
+// With Expired, the entry also has the dead letters and failing events that retention has removed. Nobody has named those, and the
+// other log may still have them. They look like removed events that the person has named, so all of these are doubtful.
+func (o *Operation) requestedErasure() (e oncelog.Erasure, doubtful []uint64) {
 	plan, _ := decodeErasure(o.Argument) // check has accepted it
-	e := oncelog.Erasure{Expired: plan.Expired, Reason: plan.Reason}
+	e = oncelog.Erasure{Expired: plan.Expired, Reason: plan.Reason}
 	for _, event := range plan.Events {
-		// Expired adds the dead letters and failing events that retention has removed. Nobody has named those, and the other
-		// log may still have them.
-		if !plan.Expired || !isRemoved(event) {
+		if plan.Expired && isRemoved(event) {
+			doubtful = append(doubtful, event.ID)
+		} else {
 			e.IDs = append(e.IDs, event.ID)
 		}
 	}
-	return e
+	return e, doubtful
 }
 
 func isRemoved(e store.ErasedEvent) bool { return e.Topic == store.RemovedTopic }

@@ -30,9 +30,11 @@ func TestLeftOutTokensAndTrims(t *testing.T) {
 }
 
 // An erasure of expired events also names the dead letters whose events retention has removed. A restored or
-// related log may still have those events, and nobody has asked to erase them.
+// related log may still have those events, and nobody has asked to erase them. But a person may also have named
+// such a position, so the text must list them all.
 func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing.T) {
 	t.Parallel()
+	const advice = ", so only erase what the request itself named"
 	removed := func(id uint64) store.ErasedEvent { return store.ErasedEvent{ID: id, Topic: store.RemovedTopic} }
 	for name, c := range map[string]struct {
 		plan     ErasurePlan
@@ -41,12 +43,14 @@ func TestARepeatedErasureOfExpiredEventsSparesWhatRetentionHadRemoved(t *testing
 		position uint64
 	}{
 		"only dead letters": {
-			plan: ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), removed(2), removed(3)}},
-			text: "erase the remains of expired events",
+			plan:     ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), removed(2), removed(3)}},
+			text:     "erase the remains of expired events; retention had already removed the events at positions 1-3" + advice,
+			position: 3,
 		},
 		"a stored event too": {
 			plan: ErasurePlan{Expired: true, Events: []store.ErasedEvent{removed(1), {ID: 2}, removed(3)}},
-			ids:  []uint64{2}, text: "erase the event at position 2, and the remains of expired events", position: 2,
+			ids:  []uint64{2}, position: 3,
+			text: "erase the event at position 2, and the remains of expired events; retention had already removed the events at positions 1, 3" + advice,
 		},
 		"removed events that a person has named": {
 			plan: ErasurePlan{Events: []store.ErasedEvent{removed(1), {ID: 2}}},

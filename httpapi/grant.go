@@ -36,7 +36,7 @@ func MayUse(ctx context.Context, topic string) bool {
 	return g == nil || g.MayUse(topic)
 }
 
-// grantedLog limits a [Log]'s events and topics to those that the grant in the context allows. Its other methods
+// grantedLog limits a [Log]'s events and topics to what the grant in the context allows. Its other methods
 // pass through, so the table of routes decides who reaches them.
 type grantedLog struct{ Log }
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// scope says which topics a route touches, and so what a token that is limited to some topics gets there.
+// scope describes the topics that a route touches. It decides what a token with limited topics gets there.
 type scope int
 
 const (

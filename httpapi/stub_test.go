@@ -121,7 +121,7 @@ func result[T any](s *stub, name string, args ...any) (v T, err error) {
 	return filled[T](), nil
 }
 
-// filled returns a value in which nothing is zero. Each field's value follows from its name, so adding a field changes no other.
+// filled returns a value without zero fields. Each field's value follows from its name, so adding a field changes no other.
 func filled[T any]() (v T) {
 	fill(reflect.ValueOf(&v).Elem(), "result")
 	return v

@@ -32,7 +32,7 @@ type form struct {
 }
 
 // forms are the options for most documents: durations are seconds, and times follow RFC 3339. The web page computes
-// with the state of the cluster, so that has formsInMilliseconds, in which times are milliseconds since 1970.
+// with the state of the cluster, so that has formsInMilliseconds, where times are milliseconds since 1970.
 var forms, formsInMilliseconds json.Options
 
 // The two sets of options refer to each other, so they can't have initializers.

@@ -119,7 +119,7 @@ func (m *metering) updatePanel() {
 	m.panel = eval.NewPanel(gauges)
 }
 
-// forgetTexts drops the buffers in which the texts of recent events could stay for a long time.
+// forgetTexts drops the buffers that could keep the texts of recent events for a long time.
 func (m *metering) forgetTexts() {
 	m.rows.keys = meter.KeyBuilder{}
 	// One request can forget thousands of rows, and only the first of them finds anything here.

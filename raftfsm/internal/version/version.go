@@ -5,7 +5,7 @@
 // downgraded until then. Each version includes the earlier ones.
 package version
 
-// Each comment names what a store can have from that version on.
+// Each comment names what a store can have starting with that version.
 const (
 	First   = 3
 	Meters  = 5  // meters

@@ -17,7 +17,7 @@ const (
 	MetaSwept   = 'p'
 )
 
-// ShrunkKey is the key of the last range in which blocks were shrunk: its first id and its end. The
+// ShrunkKey is the key of the last range of shrunk blocks: its first id and its end. The
 // entry exists until the old blocks are freed.
 func ShrunkKey() []byte { return []byte{layout.KindMeta, MetaShrunk} }
 

@@ -121,7 +121,7 @@ func (r *Reclaimer) shrinkSome(
 		if err := runs.write(); err != nil {
 			return err
 		}
-		// Rewritten blocks reach the disk together with the range in which old blocks must be freed.
+		// Rewritten blocks reach the disk together with the range where old blocks must be freed.
 		if err := b.Set(ShrunkKey(), binary.BigEndian.AppendUint64(layout.BlockKey(from)[1:], reached), nil); err != nil {
 			return err
 		}

@@ -81,6 +81,18 @@ type Config struct {
 	BootstrapExpect int
 	// Join lists gossip addresses of other nodes.
 	Join []string
+	// MaxVoters is 3, 5 or 7 for a cluster whose members come and go; 5 is recommended. The votes then move from
+	// members that stop or fall silent to those that run. Further members are stand-bys: they have all events and
+	// serve all requests, but don't vote. If the members' values differ, the leader's applies. By default, every
+	// member votes.
+	MaxVoters int
+	// FailureZone names the nodes that may fail together. With MaxVoters, the votes are spread over the zones.
+	FailureZone string
+	// NonVoting keeps this node from getting a vote, for example in a distant region. It needs Join.
+	NonVoting bool
+	// ForgetAfter is how long a member without a vote can be silent before the leader removes it, at least 10 s. With
+	// MaxVoters, the default is an hour. Otherwise, or with a negative value, no member is forgotten.
+	ForgetAfter time.Duration
 	// Temporary is for a test's node, whose data is thrown away. It starts without the second in which
 	// a related log could call it, so it must have neither the data nor the address of any log's member.
 	// DataDir must be empty. The node must also be alone, with port 0 in RaftAddr and GossipAddr, unless
@@ -201,6 +213,9 @@ func (c Config) withDefaults() Config {
 	if len(c.Join) == 0 {
 		c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 1)
 	}
+	if c.MaxVoters > 0 {
+		c.ForgetAfter = cmp.Or(c.ForgetAfter, DefaultForgetAfter)
+	}
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, 10*time.Second)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
 	c.RaftProfile = cmp.Or(c.RaftProfile, RaftDefault)
@@ -249,6 +264,9 @@ var ErrConfig = errors.New("bad configuration")
 // validate returns nil, or an ErrConfig that names the invalid field and its requirement.
 func (c Config) validate() error {
 	if err := c.check(); err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if err := c.checkVotes(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if c.BackupEvery < 0 {

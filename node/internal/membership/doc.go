@@ -10,7 +10,7 @@
 //   - It hands leadership to another voter (transfer.go).
 //   - It detects whether this node was removed (removed.go).
 //   - It detects whether this node's disk was reset to an older state (regression.go).
-//   - It describes the cluster to people and to the API (cluster.go).
+//   - It describes the cluster to people and to the API (describe.go).
 //
 // Three guards detect dangerous situations: a full disk ([DiskGuard]), a second process with this
 // node's id ([Twin]), and another cluster that continues the same log, for example from a backup

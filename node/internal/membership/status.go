@@ -114,6 +114,8 @@ type Status struct {
 	Service int32 `json:"service,omitzero"`
 	// Stopping means that the node or its service was told to stop.
 	Stopping bool `json:"stopping,omitzero"`
+	// Placement is what the node's settings say about its vote.
+	Placement Placement `json:"placement,omitzero"`
 	// These two would belong in Vitals, which must stay comparable.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`

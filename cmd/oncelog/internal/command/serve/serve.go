@@ -123,6 +123,7 @@ func (o *Options) Declare(flags *pflag.FlagSet) {
 	flagtype.ListVar(flags, &o.node.Join, "join", "gossip addresses of other nodes, host:port")
 	flags.StringVar(&o.pprofAddr, "pprof-addr", "", "loopback address for \"go tool pprof\", host:port (default none)")
 	flags.StringVar(&o.config, "config", "", "TOML configuration file")
+	declareVotes(flags, &o.node)
 	o.security.declare(flags)
 	o.memory.declare(flags)
 	o.backup.declare(flags)
@@ -185,6 +186,9 @@ func (o *Options) resolve(flags *pflag.FlagSet) error {
 		return err
 	}
 	if err := o.backup.complete(flags, &o.node); err != nil {
+		return err
+	}
+	if err := completeVotes(flags, &o.node); err != nil {
 		return err
 	}
 	for _, addr := range o.node.Join {

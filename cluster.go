@@ -5,7 +5,7 @@ import "time"
 // Role is a node's role in the Raft cluster.
 type Role string
 
-// A node has one of these roles.
+// A node has one of these roles. [Member.RoleText] tells the kinds of Nonvoter apart.
 const (
 	Leader   Role = "leader"
 	Follower Role = "follower"
@@ -31,9 +31,12 @@ type Cluster struct {
 	Term   uint64 `json:"term"`
 	// Voters is the number of voting nodes. FailureTolerance is how many more of them can fail
 	// before the cluster loses its majority. It's 0 if the majority is already lost.
-	Voters           int      `json:"voters"`
-	FailureTolerance int      `json:"failure_tolerance"`
-	Nodes            []Member `json:"nodes"`
+	Voters           int `json:"voters"`
+	FailureTolerance int `json:"failure_tolerance"`
+	// MaxVoters is the leader's setting max-voters, which applies to the whole cluster. Without a leader, it's the
+	// setting of the node that responds. It's 0 if the votes don't move.
+	MaxVoters int      `json:"max_voters,omitzero"`
+	Nodes     []Member `json:"nodes"`
 	// TokenExpires is when the next token expires. It's the zero time if none does.
 	TokenExpires time.Time `json:"token_expires_at,omitzero"`
 	// RestingRules is how many retention rules rest, see [RetentionRule]. That includes each [MeterStatus.Paused].
@@ -63,6 +66,13 @@ type Member struct {
 	ID     string   `json:"id"`
 	Role   Role     `json:"role"`
 	Status Liveness `json:"status"`
+	// StandBy is set for a member that has no vote because of [Cluster.MaxVoters], and can get one while it's Level.
+	// A [Nonvoter] that is neither a stand-by nor NonVoting is still joining, or has left.
+	StandBy bool `json:"stand_by,omitzero"`
+	// MaxVoters, FailureZone and NonVoting are the node's own settings. They are zero until it has responded.
+	MaxVoters   int    `json:"max_voters,omitzero"`
+	FailureZone string `json:"failure_zone,omitzero"`
+	NonVoting   bool   `json:"non_voting,omitzero"`
 	// HTTPAddr, RaftAddr and GossipAddr have the form host:port.
 	HTTPAddr   string `json:"http_addr"`
 	RaftAddr   string `json:"raft_addr"`
@@ -105,6 +115,22 @@ type Member struct {
 	// SlowQueries has up to five queries: the running ones, starting with the oldest, and then the latest that ended.
 	SlowQueries []SlowQuery `json:"slow_queries,omitempty"`
 	Vitals
+}
+
+// RoleText returns the node's role for people: "leader", "follower", "stand-by", "non-voting", "joining", or "none"
+// after it has left.
+func (m *Member) RoleText() string {
+	switch {
+	case m.Role != Nonvoter:
+		return string(m.Role)
+	case m.Status == Left:
+		return "none"
+	case m.NonVoting:
+		return "non-voting"
+	case m.StandBy:
+		return "stand-by"
+	}
+	return "joining"
 }
 
 // CatchUp is how a node gets what it has missed.

@@ -27,6 +27,11 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 	view.Nodes = c.viewMembers(servers, leader)
 	c.addProgress(view.Nodes, asked, answers)
 	addDamage(view.Nodes, asked, answers)
+	view.MaxVoters = c.Placement.MaxVoters
+	if a, ok := answers[leader]; ok {
+		view.MaxVoters = a.Placement.MaxVoters
+	}
+	addPlacements(&view, servers, answers)
 	q := countQuorum(servers, "", func(s raft.Server) bool {
 		return slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.ID == string(s.ID) && m.Level })
 	})
@@ -88,6 +93,21 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		}
 	}
 	c.farewells = farewells
+}
+
+// addPlacements adds the members' settings about votes, and marks the stand-bys.
+func addPlacements(view *oncelog.Cluster, servers []raft.Server, answers map[uuid.UUID]Answer) {
+	for i := range view.Nodes {
+		m := &view.Nodes[i]
+		id, _ := uuid.Parse(m.ID)
+		a, hasResponded := answers[id]
+		m.MaxVoters, m.FailureZone, m.NonVoting = a.Placement.MaxVoters, a.Placement.Zone, a.Placement.NonVoting
+		isMember := slices.ContainsFunc(servers, func(s raft.Server) bool { return serverID(s) == id })
+		// A member without the setting always gets a vote. One that fell silent before this node started is
+		// most likely a replica that was scaled away.
+		mayStandBy := view.MaxVoters > 0 && !m.NonVoting && (m.MaxVoters > 0 || !hasResponded)
+		m.StandBy = isMember && m.Role == oncelog.Nonvoter && mayStandBy
+	}
 }
 
 // addDamage reports corrupted stores as problems. A leader's problem would mean that no events are

@@ -50,6 +50,22 @@ func TestEachCommandFindsItsTests(t *testing.T) {
 	t.Logf("%d patterns", checked)
 }
 
+// "make test-long" only finds a test whose first line calls testenv.Long. Any other call would skip its test there too.
+func TestLongIsAlwaysATestsFirstStatement(t *testing.T) {
+	t.Parallel()
+	call := regexp.MustCompile(`(.*)\n.*\btestenv\.Long\((\w*)\)`)
+	calls := 0
+	for _, path := range filesEndingIn(t, "_test.go") {
+		for _, match := range call.FindAllStringSubmatch(textOf(t, path), -1) {
+			calls++
+			if !strings.HasPrefix(match[1], "func Test") || match[2] != "t" {
+				t.Errorf("%s: move the call of testenv.Long after %q to the first line of its test", path, match[1])
+			}
+		}
+	}
+	require.NotZero(t, calls)
+}
+
 // testsIn returns the tests, fuzz targets and benchmarks that a package has on Linux.
 func testsIn(t *testing.T, folder string, long bool) (names []string) {
 	t.Helper()

@@ -214,24 +214,24 @@ func diagramOfPackages(t *testing.T) diagram {
 // namesOfTests returns the tests, fuzz targets and benchmarks of all packages.
 func namesOfTests(t *testing.T) (names []string) {
 	t.Helper()
-	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		text, err := os.ReadFile(path)
-		for _, match := range testFunc.FindAllStringSubmatch(string(text), -1) {
+	for _, path := range filesEndingIn(t, "_test.go") {
+		for _, match := range testFunc.FindAllStringSubmatch(textOf(t, path), -1) {
 			names = append(names, match[1])
 		}
-		return err
-	}))
+	}
 	return names
 }
 
 // allDocuments returns the paths of the repository's Markdown files.
-func allDocuments(t *testing.T) (paths []string) {
+func allDocuments(t *testing.T) []string {
+	t.Helper()
+	return filesEndingIn(t, ".md")
+}
+
+func filesEndingIn(t *testing.T, suffix string) (paths []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Ext(path) == ".md" {
+		if strings.HasSuffix(path, suffix) {
 			paths = append(paths, path)
 		}
 		return err

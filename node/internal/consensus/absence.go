@@ -21,6 +21,9 @@ func (t *raftTransport) responds(id raft.ServerID) bool {
 	return time.Since(t.distances.heard(id)) < t.group.config.Timing.Heartbeat
 }
 
+// Responds reports whether this node leads, and a member has recently responded to one of its heartbeats.
+func (g *Group) Responds(id raft.ServerID) bool { return g.Transport.responds(id) }
+
 // awaitReturn waits while a follower is away, and reports whether it was away and is back. It stops when
 // this node no longer leads in the term, or the follower is removed.
 func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {

@@ -185,3 +185,43 @@ func (f *bareFollower) leadAlone() {
 	f.timeoutNow()
 	require.Equal(f.t, raft.Leader, f.State())
 }
+
+// vouch replaces a request's id. If Raft stored the vote under that id, two candidates could get the same vote.
+func TestRaftOnlyUsesACandidatesIDToLookItUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newBareFollower(t)
+		f.joinOther()
+		require.False(t, f.grants("new", 12, bareTerm), "the configuration lacks the candidate")
+		grantsAsOther := func(candidate string) bool {
+			request := &raft.RequestVoteRequest{
+				RPCHeader: header, Term: nextTerm, LastLogIndex: 12, LastLogTerm: bareTerm, LeadershipTransfer: true,
+			}
+			request.ID, request.Addr = []byte("other"), []byte(candidate)
+			return f.call(request, nil).(*raft.RequestVoteResponse).Granted
+		}
+		require.True(t, grantsAsOther("new"))
+		require.False(t, grantsAsOther("other"), "the node has voted")
+	})
+}
+
+// standIn makes a node without a vote a candidate.
+func TestRaftDoesNotCountTheVoteOfACandidateThatHasNone(t *testing.T) {
+	t.Parallel()
+	for granted, want := range map[bool]raft.RaftState{true: raft.Leader, false: raft.Candidate} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newBareFollower(t)
+			other := f.joinOther()
+			demoted := raft.Configuration{Servers: []raft.Server{
+				{ID: "other", Address: "other"}, {ID: "follower", Address: "follower", Suffrage: raft.Nonvoter},
+			}}
+			entry := &raft.Log{Index: 12, Term: bareTerm, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(demoted)}
+			require.True(t, f.append(raft.AppendEntriesRequest{PrevLogEntry: 11, PrevLogTerm: bareTerm, Entries: []*raft.Log{entry}}))
+			f.timeoutNow()
+			rpc := <-other
+			rpc.Respond(&raft.RequestVoteResponse{Term: nextTerm, Granted: granted}, nil)
+			synctest.Wait()
+			require.Equal(t, want, f.State())
+		})
+	}
+}

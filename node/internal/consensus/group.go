@@ -249,6 +249,7 @@ func raftConfig(self uuid.UUID, timing Timing, logger hclog.Logger) *raft.Config
 	r.SnapshotThreshold = math.MaxUint64 // raftlog.Truncation asks for snapshots
 	r.TrailingLogs = math.MaxUint64      // and truncates the log
 	r.NoSnapshotRestoreOnStart = true    // the store is its own snapshot
+	r.ShutdownOnRemove = false           // a leader that commits its own demotion must stay a follower (changing.go)
 	r.NoLegacyTelemetry = true
 	r.Logger = logger
 	return r
@@ -358,9 +359,14 @@ func (g *Group) Silence() time.Duration {
 // Voters returns the voters of Raft's latest configuration, even if it isn't committed. Raft also
 // uses that configuration to count quorums. This is safe because the quorums of consecutive
 // configurations overlap.
-func (g *Group) Voters() (ids []uuid.UUID) {
+func (g *Group) Voters() []uuid.UUID {
+	return g.serversWhere(func(s raft.Server) bool { return s.Suffrage == raft.Voter })
+}
+
+// serversWhere returns the ids of the matching servers in Raft's latest configuration.
+func (g *Group) serversWhere(matches func(raft.Server) bool) (ids []uuid.UUID) {
 	for _, s := range g.GetConfiguration().Configuration().Servers {
-		if id, err := uuid.Parse(string(s.ID)); err == nil && s.Suffrage == raft.Voter {
+		if id, err := uuid.Parse(string(s.ID)); err == nil && matches(s) {
 			ids = append(ids, id)
 		}
 	}

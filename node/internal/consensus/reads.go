@@ -321,46 +321,6 @@ func (b *batcher) run() {
 	}
 }
 
-// quietTime is how long after a commit announceCommits waits for more entries.
-const quietTime = 10 * time.Millisecond
-
-// announceCommits tells the followers which entries are committed while this node leads and is
-// idle. Raft itself tells them with the next entries or, without new entries, after commitTimeout.
-// If commitTimeout were short, an idle leader would send each follower a hundred messages a second.
-func (g *Group) announceCommits(ctx context.Context) {
-	_, next := g.FSM.Applied()
-	for {
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return
-		}
-		if !sleep.For(ctx, quietTime) {
-			return
-		}
-		_, next = g.FSM.Applied() // before the commit index is read, so that no entry is missed
-		index := g.CommitIndex()
-		// If more entries are on their way, their commit leads to another announcement.
-		if term, err := g.Leads(); err == nil && index == g.LastIndex() {
-			g.announceCommit(ctx, encodeReadIndex(index, term))
-		}
-	}
-}
-
-// announceCommit sends the commit index to all other members. If a message is lost, the member
-// learns the index from Raft.
-func (g *Group) announceCommit(ctx context.Context, commit []byte) {
-	ctx, cancel := context.WithTimeout(ctx, RoundTimeout)
-	defer cancel()
-	var sending sync.WaitGroup
-	for _, s := range g.GetConfiguration().Configuration().Servers {
-		if id, err := uuid.Parse(string(s.ID)); err == nil && id != g.Self {
-			sending.Go(func() { _, _ = g.config.Client.Post(ctx, id, rpc.MethodCommit, commit) })
-		}
-	}
-	sending.Wait()
-}
-
 // ServeCommit serves MethodCommit.
 func (g *Group) ServeCommit(_ context.Context, body []byte) ([]byte, error) {
 	index, term, err := decodeReadIndex(body)

@@ -34,6 +34,7 @@ import (
 //   - It restricts the votes of a node that has lost entries it acknowledged (denyVote).
 //   - It prevents a split vote while this node is still writing its own (denyRival).
 //   - It lets the other voters go first after a leader has stepped down twice (handlePreVote).
+//   - It keeps elections working while the nodes disagree about who votes (vouch, standIn).
 type raftTransport struct {
 	*raft.NetworkTransport
 	// requests are other nodes' requests for Raft to handle.
@@ -63,6 +64,9 @@ type raftTransport struct {
 	// candidacy is the last election that this node started because of startElection, or because
 	// the leader handed over leadership.
 	candidacy atomic.Pointer[Candidacy]
+
+	// isStandingIn is set while standIn asks the voters.
+	isStandingIn atomic.Bool
 
 	// tasks tracks the goroutine that serve starts, and the requests and heartbeats in progress.
 	// cancel ends that goroutine, and requests that are waiting.
@@ -129,6 +133,7 @@ func (t *raftTransport) handle(ctx context.Context, rpc raft.RPC, term uint64) {
 	case *raft.AppendEntriesRequest:
 		t.handleEntries(ctx, rpc, request, term)
 	case *raft.RequestPreVoteRequest:
+		t.standIn(ctx, request)
 		t.handlePreVote(ctx, rpc, request, term)
 	case *raft.RequestVoteRequest:
 		t.group.noteCandidate(request, term)
@@ -207,6 +212,7 @@ func (t *raftTransport) handleEntries(
 
 // toRaft passes a request to Raft.
 func (t *raftTransport) toRaft(ctx context.Context, rpc raft.RPC) {
+	t.vouch(rpc)
 	select {
 	case t.requests <- rpc:
 	case <-ctx.Done():

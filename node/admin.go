@@ -54,8 +54,8 @@ func (s service) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.F
 }
 
 // Ready returns nil if the node can serve requests, and another node may stop: its log accepts events, it has caught
-// up with the leader, its disk has enough space, it has a vote, and any dead node that it replaces was removed.
-// Otherwise, the error names the problem. A new node already serves requests a few seconds before it's ready.
+// up with the leader, its disk has enough space, it has a vote or needs none, and any dead node that it replaces was
+// removed. Otherwise, the error names the problem. A new node already serves requests a few seconds before it's ready.
 func (n *Node) Ready(ctx context.Context) error {
 	if err := n.checkServing(oncelog.ErrUnavailable); err != nil {
 		return err

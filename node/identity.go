@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/internal/membership"
+	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -23,6 +24,9 @@ var (
 	ErrForeignDirectory = datadir.ErrForeign
 	// ErrLeft means that the directory's node has left its cluster.
 	ErrLeft = datadir.ErrLeft
+	// ErrForgotten means that the cluster has removed the node in its absence. A running node stops with it too. At
+	// the next start, the node deletes its files and joins as a new node, if the leader confirms that this loses nothing.
+	ErrForgotten = membership.ErrForgotten
 	// ErrRecovery means that the node can't apply the peers.json file in the directory.
 	ErrRecovery = membership.ErrRecovery
 )
@@ -53,6 +57,7 @@ func (n *Node) checkIdentity() error {
 	select {
 	case <-n.gossip.Asked():
 	case <-time.After(gossipWait):
+		n.awaitAnyNode()
 	}
 	if err := n.cluster.Twin.Check(context.Background()); err != nil {
 		return err
@@ -66,6 +71,17 @@ func (n *Node) checkIdentity() error {
 			ErrNameTaken, holder.Name, holder.ID, holder.RaftAddr)
 	}
 	return nil
+}
+
+// awaitAnyNode gives gossip more time to find a first node, if this member may have been forgotten. All the members
+// that it knows may have been replaced since then.
+func (n *Node) awaitAnyNode() {
+	if !n.config.mayRejoin() || n.dir.Identity().ClusterID == uuid.Nil {
+		return
+	}
+	for end := time.Now().Add(joinTimeout); len(n.gossip.Members()) < 2 && time.Now().Before(end); {
+		time.Sleep(rpc.RetryPause)
+	}
 }
 
 // renewSession returns a session later than the last one that the state machine has recorded for

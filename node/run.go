@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/consensus"
+	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -145,6 +146,9 @@ func (n *Node) close() error {
 	}
 	moving, stopMoving := context.WithTimeout(context.Background(), delay+movingTimeout)
 	defer stopMoving()
+	// The leader moves the vote while the clients move, so this wait doesn't add to the others.
+	releasing, stopReleasing := context.WithTimeout(context.Background(), delay+membership.ReleaseTimeout)
+	defer stopReleasing()
 	closed := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), delay+requestsTimeout)
@@ -153,13 +157,14 @@ func (n *Node) close() error {
 			n.api.Drain(moving)
 		}
 		n.cluster.WarnBeforeStop(ctx)
-		closed <- n.shutdown(ctx)
+		closed <- n.shutdown(ctx, func() { n.cluster.AwaitRelease(releasing) })
 	}()
 	select {
 	case err := <-closed:
 		return errors.Join(n.failed(), err)
 	case reason := <-n.failure:
 		stopMoving() // a node that has failed must not serve for the rest of its delay
+		stopReleasing()
 		n.proposer.Abort()
 		return awaitClosed(closed, reason)
 	}
@@ -195,7 +200,7 @@ func (n *Node) abandon(reason error) error {
 		defer cancel()
 		err := n.peerListener.Close()
 		n.cluster.SayFarewell(reason)
-		closed <- errors.Join(err, n.shutdown(ctx))
+		closed <- errors.Join(err, n.shutdown(ctx, func() {}))
 	}()
 	return awaitClosed(closed, reason)
 }
@@ -221,9 +226,9 @@ func (n *Node) failed() error {
 }
 
 // shutdown stops the parts in an order in which none loses what it depends on: first the API, then
-// requests in progress, the backup, leadership, the background work, and finally everything that New
-// opened. ctx bounds the wait for requests.
-func (n *Node) shutdown(ctx context.Context) error {
+// requests in progress, the backup, the vote, leadership, the background work, and finally everything
+// that New opened. ctx bounds the wait for requests.
+func (n *Node) shutdown(ctx context.Context, awaitRelease func()) error {
 	n.consumers.Stop()
 	n.finishRequests(ctx)
 	n.recordStart()
@@ -234,6 +239,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 			"no majority has confirmed them before the stop", "events", lost)
 	}
 	uncopied := n.copyTheRest()
+	awaitRelease()
 	n.handOverBeforeStop()
 	return errors.Join(uncopied, n.stopParts(ctx))
 }

@@ -21,6 +21,9 @@ func (c Config) placement() membership.Placement {
 	return membership.Placement{MaxVoters: c.MaxVoters, Zone: c.FailureZone, NonVoting: c.NonVoting}
 }
 
+// mayRejoin reports whether the node may become a new node after it was removed in its absence.
+func (c Config) mayRejoin() bool { return (c.MaxVoters > 0 || c.NonVoting) && len(c.Join) > 0 }
+
 // checkVotes returns an error if the settings about votes are invalid.
 func (c Config) checkVotes() error {
 	switch {

@@ -184,6 +184,11 @@ func (d *Dir) load(name string) error {
 	if err := checkUsable(dir, own); err != nil {
 		return err
 	}
+	if own.StartsOver {
+		if own, err = finishStartingOver(dir, own); err != nil {
+			return err
+		}
+	}
 	// A crash at the very end of a restore leaves this file, which would permit deleting the data.
 	if err := os.RemoveAll(filepath.Join(dir, draftFile)); err != nil {
 		return fmt.Errorf("data directory: %w", err)

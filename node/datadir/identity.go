@@ -61,6 +61,12 @@ type Identity struct {
 	// Successor is the cluster that continued without this node.
 	Left      bool       `json:"left,omitempty"`
 	Successor *uuid.UUID `json:"successor,omitempty"`
+	// StartsOver is set together with Left while the node deletes its files. See [Dir.StartOver].
+	StartsOver bool `json:"starts_over,omitempty"`
+	// OnlyJoins is set on a node that has started over. Its cluster exists, so it must never found one.
+	OnlyJoins bool `json:"only_joins,omitempty"`
+	// Movable lists the members that had the setting max-voters when they last responded. Earlier versions drop it.
+	Movable []uuid.UUID `json:"movable,omitempty"`
 	// Backups is only for the node's metrics. Earlier versions drop it, which does no harm.
 	Backups BackupReports `json:"backups,omitzero"`
 	// Exports has the same for each export, by its name.
@@ -162,6 +168,9 @@ func Outvoted(entry uint64) error {
 
 // checkUsable returns an error if the data in dir must not be used anymore.
 func checkUsable(dir string, own Identity) error {
+	if own.StartsOver {
+		return nil // Open deletes the data
+	}
 	if own.DiffersAt != 0 {
 		return fmt.Errorf("%s: %w", dir, Outvoted(own.DiffersAt))
 	}

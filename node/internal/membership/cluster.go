@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -37,6 +38,8 @@ type Cluster struct {
 	// ForgetAfter is how long a member without a vote can be silent before this node removes it, as leader. Unless
 	// it's positive, no member is forgotten.
 	ForgetAfter time.Duration
+	// MayRejoin means that this node may become a new node after it was removed in its absence. See rejoin.go.
+	MayRejoin bool
 	// Temporary means that the node has a new address, so it doesn't wait for a cluster to call it.
 	Temporary bool
 	// StableTime lets a test shorten how long a node must have been caught up before it gets a vote.
@@ -62,11 +65,17 @@ type Cluster struct {
 
 	// entering is when Enter began.
 	entering time.Time
-	// caughtUp maps members to the time since when they have been caught up. It is only filled
-	// while this node leads. Only Run uses it.
+	// caughtUp maps members to the time since when they have been caught up. Only Run uses it.
 	caughtUp map[string]time.Time
 	// lastCheck is the check that last filled caughtUp. Only Run uses it.
 	lastCheck check
+	// peers is the result of the last call of hear. Only Run uses it.
+	peers map[raft.ServerID]peer
+	// absent and released are for the status. Run replaces their values, and never modifies them.
+	absent   atomic.Pointer[map[uuid.UUID]Absence]
+	released atomic.Pointer[[]uuid.UUID]
+	// wasReady is set once CheckVote has accepted this node's role. isLeaving is set by ExpectRemoval.
+	wasReady, isLeaving atomic.Bool
 	// suspectedAt is when watchLog first suspected a loss, or zero. Only Ask uses it.
 	suspectedAt time.Time
 

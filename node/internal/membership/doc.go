@@ -5,10 +5,12 @@
 //
 //   - It forms a cluster from new nodes, or waits until an existing cluster adds this node (bootstrap.go).
 //   - As leader, it adds new nodes, gives them a vote when they have caught up, and removes nodes that
-//     were replaced (changes.go) or told to leave (leave.go).
+//     were replaced (changes.go, decide.go) or told to leave (leave.go).
+//   - With max-voters, it knows who is silent (presence.go), chooses the voters (votes.go), and moves a vote before its
+//     node exits (release.go).
 //   - It knows whether the majority can rely on this node, and whether it needs this node (majority.go).
 //   - It hands leadership to another voter (transfer.go).
-//   - It detects whether this node was removed (removed.go).
+//   - It detects whether this node was removed (removed.go), and whether it may start over (rejoin.go).
 //   - It detects whether this node's disk was reset to an older state (regression.go).
 //   - It describes the cluster to people and to the API (describe.go).
 //
@@ -23,8 +25,9 @@
 //
 //   - New nodes form one cluster or none, no matter how many of them crash or are unreachable.
 //   - No membership change leaves the voters without a live majority.
-//   - A dead voter remains in the configuration until another node has replaced it or someone removes it.
-//   - A removed node never comes back.
+//   - A dead voter remains in the configuration until another node has replaced it or someone removes it. With
+//     max-voters, it can lose its vote first, and only then be forgotten.
+//   - A node that knows that it was a member never comes back under the same id after its removal.
 //
 // Gossip reports which nodes exist. It may be wrong or late, so this package asks the nodes
 // themselves before important decisions. Other packages commit configurations (consensus), store a

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
@@ -56,53 +58,92 @@ func (r LeaveReply) Err() error {
 }
 
 // ServeLeave serves MethodLeave: it removes a node, as leader.
-func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, error) {
+func (c *Cluster) ServeLeave(ctx context.Context, request LeaveRequest) (LeaveReply, error) {
 	if _, err := c.Group.Leads(); err != nil {
 		return LeaveReply{}, err
 	}
-	// at is the configuration's index. Raft rejects the removal if the members have changed since then,
-	// because the checks below would be out of date.
 	servers, at := c.Configuration()
-	target, err := c.findServer(servers, r.Node)
-	hasLeft := errors.Is(err, errHasLeft)
-	if err != nil && !hasLeft {
+	target, err := c.findServer(servers, request.Node)
+	if err != nil && !errors.Is(err, errHasLeft) {
 		return LeaveReply{Unknown: err.Error()}, nil
 	}
 	// While a hanging node delays the statuses, the commit index keeps growing. Compared with that later
 	// index, the healthy nodes would seem behind.
-	commit := c.Group.CommitIndex()
-	answers := statuses(ctx, c.Client, c.others(), leaveTimeout)
-	// Being alive isn't enough here: writes would stall until a voter that is far behind has caught up.
-	remaining := countQuorum(servers, target.ID, func(s raft.Server) bool {
-		status, answered := answers[serverID(s)]
-		return serverID(s) == c.Group.Self || answered && status.caughtUp(commit)
+	r := removal{target: target, force: request.Force, leader: c.Group.Self, commit: c.Group.CommitIndex()}
+	// A leave only waits for the responses that it needs, or several at a time would run out of time.
+	r.answers = statusesUntil(ctx, c.Client, c.others(), leaveTimeout, func(answers map[uuid.UUID]Status) bool {
+		soFar := r
+		soFar.answers = answers
+		reply, _ := soFar.judge(servers)
+		return reply.Refused == ""
 	})
-	// Repeating a removal succeeds, so a caller can retry after an unknown outcome.
-	if hasLeft {
-		return LeaveReply{Departed: departure(target, remaining)}, nil
-	}
-	_, answered := answers[serverID(target)]
-	leads := serverID(target) == c.Group.Self
-	if reason := mayLeave(target, remaining, leads || answered, r.Force); reason != "" {
-		return LeaveReply{Refused: reason}, nil
-	}
-	if leads {
-		return LeaveReply{Leads: true}, nil
+	if reply, isDue := r.judge(servers); !isDue {
+		return reply, nil
 	}
 	// Once removed, the node can't store the events that it has accepted with a 202. If it stays a
 	// member after all, it ends the pause on its own.
-	if err := c.pause(ctx, target); err != nil && !r.Force {
+	if err := c.pause(ctx, target); err != nil && !request.Force {
 		rejection := fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v",
 			transport.NameIn(target.Address), err)
 		return LeaveReply{Refused: rejection}, nil
 	}
-	if err := c.Group.RemoveServer(target.ID, at, changeTimeout).Error(); err != nil {
-		return LeaveReply{}, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
+	return c.remove(ctx, r, servers, at)
+}
+
+// remove removes a member from the configuration at index at. Raft rejects that if the members have changed since then,
+// because the checks would be out of date. remove then checks again, with the same responses.
+func (c *Cluster) remove(ctx context.Context, r removal, servers []raft.Server, at uint64) (LeaveReply, error) {
+	for {
+		reply, isDue := r.judge(servers)
+		if !isDue {
+			return reply, nil
+		}
+		err := c.Group.RemoveServer(r.target.ID, at, changeTimeout).Error()
+		if err == nil {
+			c.Logger.Warn("a node was told to leave the cluster",
+				"node", reply.Departed.Name, "id", reply.Departed.ID, "force", r.force, "voters", reply.Departed.Voters)
+			return reply, nil
+		}
+		tried := at
+		if _, notLeader := c.Group.Leads(); notLeader == nil && c.Group.FSM.WaitApplied(ctx, c.Group.CommitIndex()) == nil {
+			servers, at = c.Configuration()
+		}
+		if at == tried {
+			return LeaveReply{}, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
+		}
 	}
-	c.Logger.Warn("a node was told to leave the cluster",
-		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force,
-		"voters", remaining.voters)
-	return LeaveReply{Departed: departure(target, remaining)}, nil
+}
+
+// removal is a request to leave, with the members' responses, and the leader's commit index from before they were asked.
+type removal struct {
+	target  raft.Server
+	force   bool
+	leader  uuid.UUID
+	commit  uint64
+	answers map[uuid.UUID]Status
+}
+
+// judge returns the reply for a configuration, and reports whether the target must be removed before it's sent.
+func (r removal) judge(servers []raft.Server) (reply LeaveReply, isDue bool) {
+	// Being alive isn't enough here: writes would stall until a voter that is far behind has caught up.
+	remaining := countQuorum(servers, r.target.ID, func(s raft.Server) bool {
+		status, answered := r.answers[serverID(s)]
+		return serverID(s) == r.leader || answered && status.caughtUp(r.commit)
+	})
+	departed := LeaveReply{Departed: departure(r.target, remaining)}
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.ID == r.target.ID })
+	if i < 0 {
+		return departed, false // repeating a removal succeeds, so a caller can retry after an unknown outcome
+	}
+	_, answered := r.answers[serverID(r.target)]
+	leads := serverID(r.target) == r.leader
+	if reason := mayLeave(servers[i], remaining, leads || answered, r.force); reason != "" {
+		return LeaveReply{Refused: reason}, false
+	}
+	if leads {
+		return LeaveReply{Leads: true}, false
+	}
+	return departed, true
 }
 
 // PauseTimeout limits how long a leaving node can take to store the events that it has accepted.

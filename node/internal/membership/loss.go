@@ -76,7 +76,12 @@ func (c *Cluster) boundLoss(answers map[uuid.UUID]Status) error {
 	if own.Regression == nil || !own.Regression.Unbounded {
 		return nil
 	}
-	longest, voted, ok := boundOf(own, c.Group.Voters(), answers)
+	last, err := c.Group.Log.LastEntry()
+	if err != nil {
+		return err
+	}
+	voters := currentVoters(own, Status{Last: last, Voters: c.Group.Voters()}, answers)
+	longest, voted, ok := boundOf(own, voters, c.Placement.MaxVoters > 0, answers)
 	if !ok {
 		return nil
 	}
@@ -94,19 +99,35 @@ func (c *Cluster) boundLoss(answers map[uuid.UUID]Status) error {
 	return nil
 }
 
+// currentVoters returns the voters according to the latest log among this node's and those of the responding members.
+// That's the leader's, if there is one. It returns nil if they are unknown.
+func currentVoters(own datadir.Identity, self Status, answers map[uuid.UUID]Status) []uuid.UUID {
+	latest := self
+	// The configuration that made this node a voter may be among the lost entries.
+	if !slices.Contains(self.Voters, own.NodeID) {
+		latest.Voters = nil
+	}
+	for _, s := range answers {
+		if s.Cluster == own.ClusterID && len(s.Voters) > 0 && s.Last.Compare(latest.Last) >= 0 {
+			latest = s
+		}
+	}
+	return latest.Voters
+}
+
 // boundOf returns the end of the longest log and the latest term among the other voters. It reports
 // whether enough of them have responded: then every majority with this node includes one of them.
 func boundOf(
-	own datadir.Identity, voters []uuid.UUID, answers map[uuid.UUID]Status,
+	own datadir.Identity, voters []uuid.UUID, votesMove bool, answers map[uuid.UUID]Status,
 ) (longest store.RaftPosition, term uint64, ok bool) {
-	if !slices.Contains(voters, own.NodeID) {
-		// The configuration may be among the lost entries. A leader will send it, or promote the node.
-		return longest, 0, false
+	if len(voters) == 0 {
+		return longest, 0, false // a leader will name them
 	}
+	others := slices.DeleteFunc(slices.Clone(voters), func(id uuid.UUID) bool { return id == own.NodeID })
 	responded, intact := 0, 0
-	for _, id := range voters {
+	for _, id := range others {
 		s, found := answers[id]
-		if !found || id == own.NodeID || s.Cluster != own.ClusterID {
+		if !found || s.Cluster != own.ClusterID {
 			continue
 		}
 		longest = later(longest, s.Last)
@@ -119,8 +140,12 @@ func boundOf(
 	// A majority leaves out len(voters)-quorum voters, so it can't leave out all of a larger set.
 	quorum := len(voters)/2 + 1
 	meetsEveryMajority := intact > len(voters)-quorum
+	if votesMove {
+		// A change may have followed that no responding node knows of. Only a majority meets its majorities too.
+		meetsEveryMajority = intact >= quorum
+	}
 	// If all have responded, there is nobody left to wait for. That lets a cluster resume after a
 	// power failure has torn the last, unacknowledged write on several nodes.
-	allResponded := responded == len(voters)-1
+	allResponded := responded == len(others)
 	return longest, term, meetsEveryMajority || allResponded
 }

@@ -37,7 +37,7 @@ func TestALossIsBoundedOnlyByEnoughVoters(t *testing.T) {
 			}
 			answers[ids[i+1]] = s
 		}
-		longest, term, ok := boundOf(own, ids[:test.voters], answers)
+		longest, term, ok := boundOf(own, ids[:test.voters], false, answers)
 		require.Equal(t, test.bounded, ok, name)
 		if ok {
 			require.Equal(t, [2]uint64{others, others}, [2]uint64{longest.Index, term}, name)
@@ -53,4 +53,27 @@ func TestAnUnboundedLossStaysUnboundedWhenOthersRememberMore(t *testing.T) {
 	answers := map[uuid.UUID]Status{uuid.New(): {Cluster: own.ClusterID, MatchIndexes: matched}}
 	require.Equal(t, &datadir.LogRegression{Term: 2, Index: 100, Unbounded: true},
 		regressionOf(own, store.RaftPosition{Term: 2, Index: 50}, answers))
+}
+
+func TestAStandBysLossIsBoundedByTheCurrentVoters(t *testing.T) {
+	t.Parallel()
+	own := datadir.Identity{NodeID: uuid.New(), ClusterID: uuid.New()}
+	former := []uuid.UUID{own.NodeID, uuid.New(), uuid.New()}
+	current := []uuid.UUID{uuid.New(), uuid.New(), uuid.New(), uuid.New()}
+	status := func(index uint64, voters []uuid.UUID) Status {
+		return Status{Cluster: own.ClusterID, Last: store.RaftPosition{Term: 1, Index: index}, Voters: voters}
+	}
+	answers := map[uuid.UUID]Status{former[1]: status(20, current), former[2]: status(5, former)}
+	bound := func() (uint64, bool) {
+		longest, _, ok := boundOf(own, currentVoters(own, status(5, former), answers), true, answers)
+		return longest.Index, ok
+	}
+	for _, id := range current[:3] {
+		_, ok := bound()
+		require.False(t, ok, "no majority of the current voters has responded")
+		answers[id] = status(90, current)
+	}
+	longest, ok := bound()
+	require.True(t, ok)
+	require.EqualValues(t, 90, longest)
 }

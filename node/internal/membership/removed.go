@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -43,10 +44,13 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 
 // leaveIfRemoved retires the data directory if this node was removed, or if the cluster was recovered
 // without it. It reports whether that is the case. strays contains the reports of members that may belong
-// to another log now.
+// to another log now. If the node may rejoin instead, the error is an [ErrForgotten].
 func (c *Cluster) leaveIfRemoved(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
 	own := c.Dir.Identity()
 	if wasRemoved(own, c.Group.Store.Applied().Term, answers) {
+		if c.MayRejoin && !c.isLeaving.Load() {
+			return false, errForgottenWhileRunning // the directory stays as it is, for the next start
+		}
 		return true, c.Dir.Leave(uuid.Nil)
 	}
 	// Leaving is final, so a recovery elsewhere must not stop the nodes of a log that still works.
@@ -70,8 +74,8 @@ func (c *Cluster) leaveIfRemoved(answers map[uuid.UUID]Status, strays []lineage.
 //
 // Invariant: a node considers itself removed only if it was a member at some index
 // (datadir.Identity.MemberAt) and is missing from a later configuration, according to its own log
-// or to a majority of that configuration's members, so that a single faulty node can't make it
-// leave. That is final, because a removed node is never added again. MemberAt is on disk because
+// or to a majority of that configuration's voters, so that a single faulty node can't make it
+// leave. That is final, because such a node is never added again. MemberAt is on disk because
 // after a crash, a node may go back to a configuration from before it was added.
 func wasRemoved(own datadir.Identity, term uint64, answers map[uuid.UUID]Status) bool {
 	saysRemoved := func(s Status) bool {
@@ -91,13 +95,18 @@ func wasRemoved(own datadir.Identity, term uint64, answers map[uuid.UUID]Status)
 			newest = s
 		}
 	}
+	// Most stand-bys may be gone, and not forgotten yet.
+	witnesses := newest.Voters
+	if len(witnesses) == 0 { // the node runs 0.14.0
+		witnesses = newest.Members
+	}
 	agreed := 0
-	for _, id := range newest.Members {
+	for _, id := range witnesses {
 		if saysRemoved(answers[id]) {
 			agreed++
 		}
 	}
-	return agreed > len(newest.Members)/2
+	return agreed > len(witnesses)/2
 }
 
 // errNotRecovered is returned on a survivor if the other nodes have begun a recovery without it.
@@ -131,7 +140,7 @@ func (c *Cluster) others() []uuid.UUID {
 
 // CheckMember returns an error if the other nodes report that the cluster continues without this
 // one. Call it before Raft starts. Otherwise, nodes that were excluded by a recovery could elect a
-// leader among themselves.
+// leader among themselves. After an [ErrStartsOver], open the directory again.
 func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 	strangers := rpc.NewClient(c.Guard.Dialer.DialCalls) // nodes that now belong to another cluster respond, too
 	defer func() { _ = strangers.Close() }()
@@ -152,6 +161,9 @@ func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 		members = append(members, answers[id].report())
 	}
 	gone, err := c.leaveIfRemoved(answers, members)
+	if errors.Is(err, ErrForgotten) {
+		return c.startOver(ctx, dir)
+	}
 	if err != nil || !gone {
 		return err
 	}

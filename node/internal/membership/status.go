@@ -116,6 +116,12 @@ type Status struct {
 	Stopping bool `json:"stopping,omitzero"`
 	// Placement is what the node's settings say about its vote.
 	Placement Placement `json:"placement,omitzero"`
+	// Voters are the voters of the last configuration in the node's log. 0.14.0 omits this field.
+	Voters []uuid.UUID `json:"voters,omitempty"`
+	// Absent has the members that didn't respond to the node's last round.
+	Absent map[uuid.UUID]Absence `json:"absent,omitempty"`
+	// Released lists the stopping members that may exit, if the node leads.
+	Released []uuid.UUID `json:"released,omitempty"`
 	// These two would belong in Vitals, which must stay comparable.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`
@@ -170,11 +176,22 @@ func askStatus(ctx context.Context, c *rpc.Client, node uuid.UUID) (s Status, er
 // statuses asks nodes for their status, concurrently. The result omits nodes that don't respond in
 // time.
 func statuses(ctx context.Context, c *rpc.Client, nodes []uuid.UUID, timeout time.Duration) map[uuid.UUID]Status {
+	return statusesUntil(ctx, c, nodes, timeout, func(map[uuid.UUID]Status) bool { return false })
+}
+
+// statusesUntil is like statuses, but once the responses are enough, the other nodes only get statusTimeout.
+func statusesUntil(
+	ctx context.Context, c *rpc.Client, nodes []uuid.UUID, timeout time.Duration, isEnough func(map[uuid.UUID]Status) bool,
+) map[uuid.UUID]Status {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex // guards answers
 	answers := make(map[uuid.UUID]Status)
+	hurry := sync.OnceFunc(func() { time.AfterFunc(statusTimeout, cancel) })
+	if isEnough(answers) {
+		hurry()
+	}
 	for _, id := range nodes {
 		asking.Go(func() {
 			s, err := askStatus(ctx, c, id)
@@ -184,6 +201,9 @@ func statuses(ctx context.Context, c *rpc.Client, nodes []uuid.UUID, timeout tim
 			mu.Lock()
 			defer mu.Unlock()
 			answers[id] = s
+			if isEnough(answers) {
+				hurry()
+			}
 		})
 	}
 	asking.Wait()

@@ -77,14 +77,26 @@ func preferring(current netip.Addr, candidates []netip.Addr) netip.Addr {
 
 // lookUp returns at least one address of a host. Like [net.ResolveTCPAddr], it only uses IPv6 if there is no IPv4.
 func lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
+	all, err := lookUpAll(ctx, host)
+	return inFamily(all, true), err
+}
+
+// lookUpAll returns the addresses of a host, of both IP families.
+func lookUpAll(ctx context.Context, host string) ([]netip.Addr, error) {
 	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	for i := range all {
 		all[i] = all[i].Unmap().WithZone("")
 	}
-	if slices.ContainsFunc(all, netip.Addr.Is4) {
-		all = slices.DeleteFunc(all, netip.Addr.Is6)
-	}
 	return all, err
+}
+
+// inFamily returns the addresses of IPv4 or of IPv6, or all of them if that family has none.
+func inFamily(all []netip.Addr, is4 bool) []netip.Addr {
+	isOther := func(ip netip.Addr) bool { return ip.Is4() != is4 }
+	if wanted := slices.DeleteFunc(slices.Clone(all), isOther); len(wanted) > 0 {
+		return wanted
+	}
+	return all
 }
 
 // sourceFor asks the kernel for a route. It sends nothing.

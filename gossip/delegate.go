@@ -12,8 +12,12 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// errRejected means that a peer cannot be a member.
-var errRejected = errors.New("rejected")
+var (
+	// errRejected means that a peer cannot be a member.
+	errRejected = errors.New("rejected")
+	// errForeign is an errRejected for a peer of another cluster.
+	errForeign = fmt.Errorf("%w: it belongs to another cluster", errRejected)
+)
 
 // delegate implements memberlist's callbacks. memberlist holds its lock during all of them except
 // NodeMeta, so they must not block. They copy the news into the directory and notify the reader of
@@ -127,8 +131,7 @@ func (d *delegate) checkPeer(n *memberlist.Node) (Member, error) {
 	case meta.ID != n.Name:
 		err = fmt.Errorf("%w: its metadata has another id, %s", errRejected, meta.ID)
 	case !d.dir.accept(m):
-		err = fmt.Errorf("%w: it belongs to another cluster, %s",
-			errRejected, strings.TrimSpace(meta.ClusterName+" "+meta.ClusterID))
+		err = fmt.Errorf("%w, %s", errForeign, strings.TrimSpace(meta.ClusterName+" "+meta.ClusterID))
 		notify(d.changed)
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,11 +90,20 @@ func create(cfg Config, t *transport, limit *logLimit) (*Gossip, error) {
 	g.joiner = &joiner{
 		list:      &g.list,
 		seeds:     cfg.Join,
+		bound:     netip.AddrPortFrom(t.bound.AddrPort().Addr().Unmap(), t.bound.AddrPort().Port()),
+		lookUp:    lookUpAll,
 		move:      g.followHost,
 		interval:  cmp.Or(cfg.RejoinInterval, rejoinInterval),
 		dir:       g.dir,
 		log:       cfg.Logger,
 		contacted: make(chan struct{}),
+		retry:     make(chan struct{}, 1),
+	}
+	if cfg.lookUp != nil {
+		g.joiner.lookUp = cfg.lookUp
+	}
+	for _, seed := range cfg.Join {
+		g.joiner.silentSeeds = append(g.joiner.silentSeeds, attempt{target: seed, addr: seed, err: errUntried})
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	g.stop = stop

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,9 @@ const (
 type joiner struct {
 	list  *atomic.Pointer[instance]
 	seeds []string
+	// bound is the address that this node listens on. lookUp returns the addresses of a host.
+	bound  netip.AddrPort
+	lookUp func(ctx context.Context, host string) ([]netip.Addr, error)
 	// move may replace the instance in list, and reports whether it did.
 	move     func(context.Context) bool
 	interval time.Duration
@@ -34,11 +38,19 @@ type joiner struct {
 	silent map[string]bool
 	// contacted is closed after the first round.
 	contacted chan struct{}
+	// retry ends the delay before the next round.
+	retry chan struct{}
 
-	// mu guards introduced, which has the addresses that introduce added for the next round.
-	mu         sync.Mutex
+	// mu guards the fields below.
+	mu sync.Mutex
+	// introduced has the addresses that introduce added for the next round.
 	introduced []string
+	// silentSeeds has the seeds' addresses that didn't respond in the last round, or all seeds before the first.
+	silentSeeds []attempt
 }
+
+// errUntried is why a seed is silent before the first round has ended.
+var errUntried = errors.New("the first attempt is in progress")
 
 // introduce adds an address to the next round. After its node has responded, the node is a member
 // like any other.
@@ -68,6 +80,7 @@ func (j *joiner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(min(wait, j.interval)):
+		case <-j.retry:
 		}
 		wait = min(2*wait, j.interval)
 		if j.move(ctx) {
@@ -76,36 +89,49 @@ func (j *joiner) run(ctx context.Context) {
 	}
 }
 
-// round contacts each target once. It logs which targets have started or stopped responding.
+// round contacts each target once. It logs which addresses have started or stopped responding.
 func (j *joiner) round(ctx context.Context) (allAnswered bool) {
 	// A target that hangs takes a whole timeout, and must not delay the others.
 	targets := j.targets()
-	errs := make([]error, len(targets))
+	attempts := make([][]attempt, len(targets))
 	var joining sync.WaitGroup
-	for i, addr := range targets {
-		joining.Go(func() { _, errs[i] = j.list.Load().Join([]string{addr}) })
+	for i, target := range targets {
+		joining.Go(func() { attempts[i] = j.contact(ctx, target) })
 	}
 	joining.Wait()
 	silent := make(map[string]bool)
-	for i, addr := range targets {
-		err := errs[i]
+	var silentSeeds []attempt
+	for _, a := range slices.Concat(attempts...) {
+		addr := a.place()
 		switch {
-		case err == nil && j.silent[addr]:
+		case a.err == nil && j.silent[addr]:
 			j.log.Info("a gossip address answers again", "addr", addr)
-		case err != nil && ctx.Err() == nil && !j.silent[addr]:
-			reason := cmp.Or(errors.Unwrap(err), err) // memberlist returns a list, whose text has several lines
-			j.log.Warn("a gossip address does not answer; retrying",
-				"addr", addr, "error", keyErrors.Replace(reason.Error()))
+		case a.err != nil && ctx.Err() == nil && !j.silent[addr]:
+			j.log.Warn("a gossip address does not answer; retrying", "addr", addr, "error", a.err.Error())
 		}
-		if err != nil {
+		if a.err != nil {
 			silent[addr] = true
+		}
+		if !a.hasResponded() && slices.Contains(j.seeds, a.target) {
+			silentSeeds = append(silentSeeds, a)
 		}
 	}
 	j.silent = silent
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.silentSeeds = silentSeeds
 	return len(silent) == 0
 }
 
-// targets returns the addresses to contact, without duplicates and without this node's own.
+// reasonOf translates an error of memberlist's Join, which is a list whose text has several lines.
+func reasonOf(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(keyErrors.Replace(cmp.Or(errors.Unwrap(err), err).Error()))
+}
+
+// targets returns the addresses to contact, without duplicates.
 func (j *joiner) targets() []string {
 	j.mu.Lock()
 	targets := slices.Concat(j.seeds, j.introduced)
@@ -117,6 +143,5 @@ func (j *joiner) targets() []string {
 		}
 	}
 	slices.Sort(targets)
-	targets = slices.Compact(targets)
-	return slices.DeleteFunc(targets, func(addr string) bool { return addr == j.list.Load().addr })
+	return slices.Compact(targets)
 }

@@ -41,6 +41,12 @@ func advice(own Report, f datadir.Fence) string {
 
 // warning explains that both logs accept events, and what to do.
 func warning(own, other Report) string {
+	if _, _, related := branches(own, other); !related {
+		return fmt.Sprintf("cluster %s, with node %s at %s, was founded separately, but join leads from one cluster to "+
+			"the other, and both accept events; if that's intended, correct join, and restart the nodes that had the "+
+			"wrong address; otherwise, have all clients use one cluster, and copy the other one's events: %s",
+			other.Log, other.Node.Name, other.Node.Addr, copyCommand(other.URL, 0, own.URL))
+	}
 	last := shared(own, other)
 	return fmt.Sprintf("cluster %s, with node %s at %s, shares this one's events up to position %d, "+
 		"and both accept others; have all clients use one of them, and copy the other one's events: %s",

@@ -2,7 +2,8 @@
 //
 // Two logs are related if one was restored or recovered from the other, or both from a third one.
 // Only one of them should accept events, because readers of one log miss what is published to the
-// other. The log that yields is fenced: it accepts nothing until a person lifts the fence.
+// other. The log that yields is fenced: it accepts nothing until a person lifts the fence. Unrelated logs
+// that are linked by a join address only report each other.
 //
 // rules.go decides between two logs. A [State] applies these rules on one node, and keeps the facts
 // that they need (facts.go). The package does no I/O and reads no clock: its user carries the

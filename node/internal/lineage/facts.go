@@ -92,6 +92,9 @@ type sighting struct {
 	first, last time.Time
 	// joins and wereRivals are those of a meeting.
 	joins, wereRivals bool
+	// joined is the time of the last report whose node was told to join this log. The other nodes' reports don't
+	// take that back, because each node has its own join addresses.
+	joined time.Time
 }
 
 // add adds a report that was made at the given time.

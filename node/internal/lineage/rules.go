@@ -40,6 +40,8 @@ type Report struct {
 	Changes []datadir.Change `json:"changes,omitempty"`
 	// KnowsUndos means that the node reads [datadir.Origin.LeftOut], unlike versions up to 0.8.0.
 	KnowsUndos bool `json:"knows_undos,omitempty"`
+	// Joins are the other logs that the node was told to join. Earlier versions omit them.
+	Joins []uuid.UUID `json:"joins,omitempty"`
 	// Age is the age of a report that another node forwards.
 	Age time.Duration `json:"age,omitempty"`
 }
@@ -83,8 +85,9 @@ const (
 // meeting is the complete input for decide.
 type meeting struct {
 	own, other Report
-	// joins means that this node was told to join the other log's node.
-	joins bool
+	// joins means that this node was told to join the other log's node. joined means that a node of the other log
+	// was told to join this one.
+	joins, joined bool
 	// writing means that a command is on its way into this log, so own.Events may be about to grow.
 	writing bool
 	// overruled means that a person has let this log continue instead of the other one.
@@ -103,7 +106,7 @@ func (m meeting) decide() (verdict, int) {
 	case !related && len(other.Members) == 0 && len(other.Origins) == 0:
 		return m.undecided(), 0 // its node is still copying, and may not know its origins
 	case !related && !own.replaces(other, m.joins):
-		return unrelated, 0
+		return m.apart()
 	case own.YieldsTo != uuid.Nil:
 		return yields, ruleFenced
 	case m.overruled:
@@ -137,6 +140,15 @@ func (m meeting) decide() (verdict, int) {
 		return yields, ruleTogether
 	}
 	return waits, ruleTogether
+}
+
+// apart returns the verdict for logs that were founded separately. Neither may stop the other, because a wrong join
+// address would then stop a cluster. But if such an address links them, they were probably meant to be one.
+func (m meeting) apart() (verdict, int) {
+	if (m.joins || m.joined) && m.regardless() == rivals {
+		return rivals, ruleRivals
+	}
+	return unrelated, 0
 }
 
 // undecided returns the verdict until the other log has yielded, or more is known about it.

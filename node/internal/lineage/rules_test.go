@@ -46,6 +46,7 @@ func TestWhichLogContinues(t *testing.T) {
 	founded := alone(member("n1", first.Addr), 5)
 	elsewhere := alone(member("n1", "10.0.0.9:7000"), 5)
 	copying := with(founded, func(r *Report) { r.Members = []datadir.Founder{member("n3", "10.0.0.3:7000")} })
+	separate := with(elsewhere, func(r *Report) { r.Members = []datadir.Founder{r.Node, member("n5", "10.0.0.5:7000")} })
 	fenced := func(r, by Report) Report { r.YieldsTo = by.Log; return r }
 
 	for name, test := range map[string]struct {
@@ -139,6 +140,12 @@ func TestWhichLogContinues(t *testing.T) {
 		},
 
 		"both were accepting events": {meeting{own: open(used), other: open(old)}, rivals, ruleRivals},
+		"a second cluster was told to join the first": {
+			meeting{own: open(separate), other: open(old), joins: true}, rivals, ruleRivals,
+		},
+		"the first cluster hears of that":     {meeting{own: open(old), other: open(separate), joined: true}, rivals, ruleRivals},
+		"it starts next to the second":        {meeting{own: leading(old), other: open(separate), joined: true}, unrelated, 0},
+		"a single node is joined by a second": {meeting{own: open(elsewhere), other: open(old), joined: true}, rivals, ruleRivals},
 		"a rival has had a long election": {
 			meeting{own: leading(old), other: open(used), wereRivals: true}, continues, ruleRivals,
 		},

@@ -132,6 +132,11 @@ func (s *State) Report(now time.Time) Report {
 	}
 	r.YieldsTo = s.fence().YieldsTo
 	r.Fences = s.Facts.Fences
+	for _, id := range sortedIDs(s.others) {
+		if s.others[id].joins {
+			r.Joins = append(r.Joins, id)
+		}
+	}
 	return r
 }
 
@@ -157,7 +162,11 @@ func (s *State) Meet(now time.Time, other Report, joins bool) {
 		s.others = make(map[uuid.UUID]*sighting)
 	}
 	seen := cmp.Or(s.others[other.Log], new(sighting))
-	seen.add(other, now.Add(-other.Age), joins)
+	at := now.Add(-other.Age)
+	seen.add(other, at, joins)
+	if slices.Contains(other.Joins, s.in.Self.Log) && at.After(seen.joined) {
+		seen.joined = at
+	}
 	s.others[other.Log] = seen
 	if own := s.Report(now); canMeet(own, other) {
 		_, _, related := branches(own, seen.Report)
@@ -304,7 +313,7 @@ func (s *State) meetAll(now time.Time) (waiting bool) {
 func (s *State) meeting(now time.Time, other *sighting) meeting {
 	m := meeting{
 		own: s.Report(now), other: other.Report, joins: other.joins, writing: s.in.Writing,
-		overruled: s.fence().Despite == other.Log, wereRivals: other.wereRivals,
+		joined: now.Sub(other.joined) < memory, overruled: s.fence().Despite == other.Log, wereRivals: other.wereRivals,
 	}
 	// The report may be late, or from a node that was down when its log yielded.
 	if f := fenceOf(s.Facts.Fences, other.Log, other.ClusterName); f.Epoch > 0 {

@@ -44,7 +44,7 @@ var errNotNew = fmt.Errorf("%w: the node belongs to a cluster", oncelog.ErrNotAp
 // themselves. The new node with the lowest id is the founder:
 //
 //  1. The founder waits until gossip sees exactly Expect new nodes, and asks each of them
-//     whether it is new.
+//     whether it is new. Every join address of each node must have responded, without a cluster.
 //  2. It chooses the cluster's id, and writes its decision to disk.
 //  3. Each node promises, on disk, to belong to that cluster and to no other.
 //  4. The founder gives Raft the first configuration. The leader then contacts the others.
@@ -90,6 +90,10 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 	if waiting != "" {
 		return false, waiting, nil
 	}
+	if waiting := hesitation(c.Gossip); waiting != "" {
+		c.Gossip.Retry()
+		return false, waiting, nil
+	}
 	// Nodes with the same view agree on the lowest id without an election.
 	if nodes[0].ID != own.NodeID {
 		return false, "node " + nodes[0].Name + " to found the cluster", nil
@@ -118,6 +122,26 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 	return false, "the promises of the other nodes", err
 }
 
+// hesitation returns what a new node must wait for because a cluster may already exist, or "".
+func hesitation(g *gossip.Gossip) string {
+	silent := g.Silent() // before Members, which would otherwise miss a cluster that responds in between
+	if waiting := clusterAmong(g.Members()); waiting != "" || silent == nil {
+		return waiting
+	}
+	return fmt.Sprintf("a response from %v, which may belong to an existing cluster; "+
+		"for a new cluster, join must only list nodes that run", silent)
+}
+
+// clusterAmong returns what a new node waits for if one of the members has a cluster, even one that has failed, or "".
+func clusterAmong(members []gossip.Member) string {
+	for _, m := range members {
+		if m.ClusterID != "" {
+			return "the leader of cluster " + m.ClusterID + " to take this node in"
+		}
+	}
+	return ""
+}
+
 // reasonNotToFoundAlone returns what a node must wait for before it founds a cluster alone, or "". The node may
 // have lost its disk, and its old cluster may still be calling it.
 func (c *Cluster) reasonNotToFoundAlone() string {
@@ -138,11 +162,11 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 	if c.Expect == 0 {
 		return nil, "a cluster to take this node in"
 	}
+	if waiting := clusterAmong(members); waiting != "" {
+		return nil, waiting
+	}
 	names := make(map[string]bool)
 	for _, m := range members {
-		if m.ClusterID != "" { // there is a cluster, even if this member of it has failed
-			return nil, "the leader of cluster " + m.ClusterID + " to take this node in"
-		}
 		// A node without Expect only joins. The leader adds it once the cluster exists.
 		if m.Status != oncelog.Alive || m.Expect == 0 {
 			continue
@@ -164,7 +188,12 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 	}
 	// Too many is wrong, too: different subsets of the nodes could each form a cluster.
 	if len(nodes) != c.Expect {
-		return nil, fmt.Sprintf("exactly %d new nodes; gossip sees %d", c.Expect, len(nodes))
+		remedy := "start the missing ones, or check join"
+		if len(nodes) > c.Expect {
+			remedy = "stop the extra ones and take them out of join until the cluster exists, " +
+				"or start them without bootstrap-expect"
+		}
+		return nil, fmt.Sprintf("exactly %d new nodes; gossip sees %d, so %s", c.Expect, len(nodes), remedy)
 	}
 	slices.SortFunc(nodes, func(a, b datadir.Founder) int { return cmp.Compare(a.ID.String(), b.ID.String()) })
 	return nodes, ""
@@ -246,7 +275,7 @@ func (c *Cluster) ServePromise(_ context.Context, p Promise) (Promise, error) {
 }
 
 // askWhetherNew asks a node itself whether it belongs to a cluster, because gossip may be late. It
-// returns nil if the node is new.
+// returns nil if the node is new, and its own join addresses lead to no cluster either.
 func (c *Cluster) askWhetherNew(ctx context.Context, other datadir.Founder) error {
 	ctx, cancel := context.WithTimeout(ctx, consensus.RoundTimeout)
 	defer cancel()
@@ -256,6 +285,9 @@ func (c *Cluster) askWhetherNew(ctx context.Context, other datadir.Founder) erro
 	}
 	if s.Cluster != uuid.Nil {
 		return errNotNew
+	}
+	if s.Hesitation != "" {
+		return errors.New("it waits for " + s.Hesitation)
 	}
 	return nil
 }

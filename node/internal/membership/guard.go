@@ -253,9 +253,14 @@ func (g *Guard) meet(ctx context.Context, other lineage.Report) lineage.Report {
 	return g.update(func(now time.Time) { g.state.Meet(now, other, joins) })
 }
 
-// Tell adds to this node's status what the other nodes of its log need to know (see Hear).
+// Tell adds to this node's status what the other nodes of its log need to know (see Hear), or those that would found
+// a log with it.
 func (g *Guard) Tell(s *Status) {
-	s.Former = g.Dir.Identity().Former
+	identity := g.Dir.Identity()
+	s.Former = identity.Former
+	if identity.ClusterID == uuid.Nil {
+		s.Hesitation = hesitation(g.Gossip)
+	}
 	_, hasLeader, _ := g.Group.Leader()
 	g.mu.Lock()
 	defer g.mu.Unlock()

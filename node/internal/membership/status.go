@@ -52,6 +52,8 @@ type Status struct {
 	DiskLow bool `json:"disk_low"`
 	// Slow means that the node is much slower than another voter.
 	Slow bool `json:"slow,omitempty"`
+	// Hesitation is what a new node waits for before it takes part in founding a cluster, or "".
+	Hesitation string `json:"hesitation,omitempty"`
 	// Joined means that the node is or was a member.
 	Joined bool `json:"joined"`
 	// Members are the servers of the configuration at Applied, or of a later one.

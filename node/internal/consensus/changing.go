@@ -30,9 +30,12 @@ func (t *raftTransport) vouch(rpc raft.RPC) {
 	default:
 		return
 	}
-	voters := t.group.Voters()
 	candidate, err := uuid.ParseBytes(from.ID)
-	if err != nil || len(voters) == 0 || slices.Contains(voters, candidate) {
+	if err != nil {
+		return
+	}
+	voters := t.group.Voters()
+	if len(voters) == 0 || slices.Contains(voters, candidate) {
 		return
 	}
 	if own, err := t.group.Log.LastEntry(); err == nil && last.Compare(own) > 0 {

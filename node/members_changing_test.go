@@ -14,6 +14,7 @@ func TestAVoterThatMissedTwoPromotionsStillElectsALeader(t *testing.T) {
 		f.stop(absent)
 		f.publish(f.grow(2)[0])
 		f.crash(f.all[0], f.all[1])
+		time.Sleep(3 * time.Second) // a leader that was elected between the two crashes steps down
 		absent.restart()
 		f.requireIntact()
 	})

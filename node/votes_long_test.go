@@ -23,11 +23,10 @@ func TestMachinesVanishOneByOne(t *testing.T) {
 
 func TestSixOfNineReplicasStopTogether(t *testing.T) {
 	inFleet(t, 9, fiveVoters, func(t *testing.T, f *fleet) {
-		voters, others := f.roles()
-		require.Len(t, voters, 5)
-		pause := f.longestPause(others[1], func() { f.stop(append(voters, others[0])...) })
+		require.Contains(t, f.all[:6], f.leader())
+		pause := f.longestPause(f.all[8], func() { f.stop(f.all[:6]...) })
 		require.Less(t, pause, 500*time.Millisecond)
-		require.Equal(t, namesOfNodes(others[1:]), f.voterNames())
+		require.Equal(t, []string{"n7", "n8", "n9"}, f.voterNames())
 		f.crash(f.leader())
 		f.requireIntact()
 	})

@@ -43,10 +43,9 @@ func TestFourReplicasSurviveTheLossOfAnyZone(t *testing.T) {
 	zones := map[string]string{"n1": "a", "n2": "a", "n3": "b", "n4": "c"}
 	inFleet(t, 4, func(c *Config) { c.MaxVoters, c.FailureZone = 5, zones[c.Name] }, func(t *testing.T, f *fleet) {
 		voters := f.voterNames()
-		require.Len(t, voters, 3)
-		require.Equal(t, []string{"n3", "n4"}, voters[1:])
 		f.crash(f.all[0], f.all[1])
 		f.requireIntact()
+		require.Equal(t, []string{"n3", "n4"}, voters[1:], "each zone had one vote")
 	})
 }
 

@@ -16,6 +16,15 @@ import (
 // Of returns the health of the cluster in a frame. A node counts as silent if it hasn't
 // responded since the previous frame.
 func Of(f *oncelog.Frame) oncelog.Health {
+	// What an absent member has last reported, such as its secrets, no longer matters.
+	present := *f
+	absent, others := Absent(&f.Cluster)
+	present.Cluster.Nodes = others
+	return withAbsent(healthOf(&present), absent)
+}
+
+// healthOf returns the health of a cluster that has no absent members.
+func healthOf(f *oncelog.Frame) oncelog.Health {
 	h := healthOfDisks(f)
 	h = withSlowNodes(h, f)
 	h = withCopies(h, f)
@@ -33,7 +42,8 @@ func Of(f *oncelog.Frame) oncelog.Health {
 		}
 		problems = sentences(problems, problem)
 	}
-	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForRaftPort(f), adviceForClocks(f))
+	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForRaftPort(f), adviceForClocks(f),
+		adviceForMaxVoters(f), adviceForZones(f))
 	if h.Tone == oncelog.Good && problems != "" {
 		h.Tone = oncelog.Care
 	}
@@ -134,9 +144,7 @@ func healthOfDisks(f *oncelog.Frame) oncelog.Health {
 }
 
 // nodesThatRun returns how many voters respond, such as "2 of 3 nodes".
-func nodesThatRun(f *oncelog.Frame) string {
-	return fmt.Sprintf("%d of %s", f.Cluster.Voters-len(silentOf(f)), english.Count(f.Cluster.Voters, "node"))
-}
+func nodesThatRun(f *oncelog.Frame) string { return countNodes(&f.Cluster, len(silentOf(f))) }
 
 // healthOfVoters returns the health of the cluster, apart from full disks. takers is how many nodes
 // have room for events: when the last of them fails, writes stop, even if there's still a majority.
@@ -146,6 +154,7 @@ func healthOfVoters(f *oncelog.Frame, takers int) oncelog.Health {
 	isBehind := func(m oncelog.Member) bool { return m.Role != oncelog.Nonvoter && !m.SeenAt.Before(f.At) && !m.Level }
 	behind, _ := partition(c.Nodes, isBehind)
 	nodes := nodesThatRun(f)
+	isAlone := c.Voters == 1 && !slices.ContainsFunc(c.Nodes, isOptional)
 	switch {
 	case c.Voters == 0:
 		return oncelog.Health{Tone: oncelog.Bad, Text: "This node is not in a cluster yet.", Advice: adviceForNew(f)}
@@ -166,11 +175,11 @@ func healthOfVoters(f *oncelog.Frame, takers int) oncelog.Health {
 			Text:   fmt.Sprintf("%s, %s leads, the copies are not identical.", nodes, c.Leader),
 			Advice: `Run "oncelog verify", and stop the node that is alone with its digest.`,
 		}
-	case c.Voters == 1 && c.Backup != nil && c.Backup.CopiedEntry > 0:
+	case isAlone && c.Backup != nil && c.Backup.CopiedEntry > 0:
 		return oncelog.Health{
 			Tone: oncelog.Good, Text: fmt.Sprintf("1 node, %s leads, the only other copy is the backup.", c.Leader), Advice: adviceForFew(f),
 		}
-	case c.Voters == 1:
+	case isAlone:
 		return oncelog.Health{
 			Tone: oncelog.Good, Text: fmt.Sprintf("1 node, %s leads, there is no copy.", c.Leader), Advice: adviceForFew(f),
 		}
@@ -190,7 +199,7 @@ func healthOfVoters(f *oncelog.Frame, takers int) oncelog.Health {
 		}
 	}
 	tone, survives := survival(tolerance, "failure")
-	if c.Voters == 2 {
+	if c.Voters < minVoters {
 		return oncelog.Health{Tone: tone, Text: nodes + survives, Advice: adviceForFew(f)}
 	}
 	return oncelog.Health{Tone: tone, Text: nodes + survives, Advice: proof(f)}
@@ -224,9 +233,9 @@ func adviceForFew(f *oncelog.Frame) string {
 		return "To keep a copy in a bucket, set backup-to."
 	}
 	joining, _ := partition(f.Cluster.Nodes, func(m oncelog.Member) bool {
-		return m.Role == oncelog.Nonvoter && m.Status != oncelog.Left && !m.SeenAt.Before(f.At)
+		return m.Role == oncelog.Nonvoter && !m.NonVoting && m.Status != oncelog.Left && !m.SeenAt.Before(f.At)
 	})
-	missing := 3 - f.Cluster.Voters - len(joining)
+	missing := minVoters - f.Cluster.Voters - len(joining)
 	if missing <= 0 {
 		return fmt.Sprintf("The cluster will survive a failure once %s can vote.", names(joining))
 	}
@@ -260,13 +269,17 @@ func adviceWithoutLeader(f *oncelog.Frame, silent []oncelog.Member) string {
 			"start %s again with the old one. If that is lost, follow docs/recovery.md, \"A lost majority\".",
 			names(replaced), plural(replaced, "was", "were"), plural(replaced, "it", "them"))
 	}
+	noun := "more node"
+	if f.Cluster.MaxVoters > 0 {
+		noun = "more voter"
+	}
 	advice := fmt.Sprintf("What is stored is safe. %s %s respond. %s: %s will do. %s",
 		names(others), plural(others, "doesn't", "don't"),
-		ifStopped(others), english.Count(missing, "more node"), ifRunning(others))
+		ifStopped(others), english.Count(missing, noun), ifRunning(others))
 	if len(others) > voters/2 {
-		return advice + ": they may be storing events without this node."
+		advice += ": they may be storing events without this node"
 	}
-	return advice + "."
+	return sentences(advice+".", adviceForLostVotes(f))
 }
 
 // ifStopped and ifRunning return the advice for both causes of silence. A node that is frozen or cut off
@@ -284,18 +297,11 @@ func ifRunning(silent []oncelog.Member) string {
 func adviceForSilent(f *oncelog.Frame, silent []oncelog.Member) string {
 	replaced, silent := partition(silent, func(m oncelog.Member) bool { return isReplaced(f, m) })
 	silent, _ = partition(silent, func(m oncelog.Member) bool { return hasNoProblem(m) && !isLockedOut(f, m) })
-	var advice []string
+	moving, silent := partition(silent, func(m oncelog.Member) bool { return mayLoseVote(&f.Cluster, m) })
+	advice := []string{adviceForMovingVotes(f, moving)}
 	if len(silent) > 0 {
-		last := slices.MinFunc(silent, func(a, b oncelog.Member) int { return a.SeenAt.Compare(b.SeenAt) }).SeenAt.In(f.At.Location())
-		said := "last responded at " + last.Format(time.TimeOnly)
-		if day := last.Format(time.DateOnly); day != f.At.Format(time.DateOnly) {
-			said += " on " + day
-		}
-		if last.IsZero() {
-			said = "hasn't responded yet"
-		}
-		advice = append(advice, fmt.Sprintf("%s %s. %s again with the same directory. %s.",
-			names(silent), said, ifStopped(silent), ifRunning(silent)))
+		advice = append(advice, fmt.Sprintf("%s %s again with the same directory. %s.",
+			lastResponse(f, silent), ifStopped(silent), ifRunning(silent)))
 	}
 	for _, m := range silent {
 		switch m.CatchUp {
@@ -309,7 +315,20 @@ func adviceForSilent(f *oncelog.Frame, silent []oncelog.Member) string {
 		const format = "%s %s started with an empty directory, and gets the vote back with a whole copy."
 		advice = append(advice, fmt.Sprintf(format, names(replaced), plural(replaced, "was", "were")))
 	}
-	return strings.Join(advice, " ")
+	return sentences(advice...)
+}
+
+// lastResponse says since when some nodes have been silent.
+func lastResponse(f *oncelog.Frame, silent []oncelog.Member) string {
+	last := slices.MinFunc(silent, func(a, b oncelog.Member) int { return a.SeenAt.Compare(b.SeenAt) }).SeenAt.In(f.At.Location())
+	if last.IsZero() {
+		return names(silent) + plural(silent, " hasn't", " haven't") + " responded yet."
+	}
+	said := names(silent) + " last responded at " + last.Format(time.TimeOnly)
+	if day := last.Format(time.DateOnly); day != f.At.Format(time.DateOnly) {
+		said += " on " + day
+	}
+	return said + "."
 }
 
 // isReplaced reports whether a new node is running under the name of a silent node.

@@ -96,7 +96,7 @@ func hasBrokenLink(f *oncelog.Frame, m oncelog.Member) bool {
 func healthOfLinks(f *oncelog.Frame) oncelog.Health {
 	c := &f.Cluster
 	_, silent := partition(silentOf(f), func(m oncelog.Member) bool { return hasBrokenLink(f, m) })
-	nodes := fmt.Sprintf("%d of %s", c.Voters-len(silent), english.Count(c.Voters, "node"))
+	nodes := countNodes(c, len(silent))
 	broken := plural(c.BrokenLinks, "a link is broken", "links are broken")
 	advice := sentences(adviceForLinks(c), adviceForSilent(f, silent))
 	if c.Leader == "" {

@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/english"
+	"github.com/oncelog/oncelog/internal/health"
 )
 
 var errNoLeader = errors.New("the node that responded knows no leader")
@@ -168,45 +169,22 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		sentence = string(c.Paint(console.Orange, sentence))
 	}
 	c.Print("%s\n%s\n", sentence, advice)
-	header := []any{"node", "role", "state", "API", "entry"}
-	secured := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return len(m.Secrets) > 0 })
-	indexing := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Index != nil })
-	if indexing {
-		header = append(header, "index")
-	}
-	if secured {
-		header = append(header, "secret")
-	}
 	if o.wide {
 		c = c.Unlimited()
-		header = append(header, "behind", "raft", "gossip", "disk free", "version", "id")
 	}
-	t := c.NewTable(header...)
-	for _, m := range view.Nodes {
-		name := any(m.Name)
-		if m.Role == oncelog.Leader {
-			name = c.Paint(console.Blue, m.Name)
-		}
-		row := []any{name, m.Role, stateOf(&m, view), m.HTTPAddr, console.Number(m.AppliedIndex)}
-		if indexing {
-			row = append(row, indexProgress(m.Index, m.Columns))
-		}
-		if secured {
-			row = append(row, strings.Join(m.Secrets, " "))
-		}
-		if o.wide {
-			free := english.Size(m.DiskFree)
-			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, free, m.Version, m.ID)
-		}
-		t.AppendRow(row)
+	absent, present := health.Absent(view)
+	if o.wide || len(absent) <= maxAbsentRows {
+		showNodes(c, view, view.Nodes, o.wide)
+	} else {
+		showNodes(c, view, present, false)
+		c.Print("Add --wide to list the %d nodes without a vote that don't respond.", len(absent))
 	}
-	t.Render()
-	showTestClock(c, view.Nodes)
-	showDisks(c, view.Nodes)
+	showTestClock(c, present)
+	showDisks(c, present)
 	showBackupStatus(c, view)
-	showAbsentFields(c, view.Nodes)
-	showAbsentColumns(c, view.Nodes)
-	showMemoryWarnings(c, view.Nodes)
+	showAbsentFields(c, present)
+	showAbsentColumns(c, present)
+	showMemoryWarnings(c, present)
 	showKeyWarning(c, view.Nodes)
 	showConflicts(c, view.Nodes)
 	showSkippedUsage(c, view.SkippedUsage)
@@ -217,6 +195,45 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		showLostChanges(c, view.LostChanges)
 	}
 	return nil
+}
+
+// maxAbsentRows keeps the replicas that deployments have replaced from hiding those that run.
+const maxAbsentRows = 3
+
+// showNodes prints the table of some of a cluster's nodes.
+func showNodes(c *console.Console, view *oncelog.Cluster, nodes []oncelog.Member, wide bool) {
+	header := []any{"node", "role", "state", "API", "entry"}
+	secured := slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return len(m.Secrets) > 0 })
+	indexing := slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.Index != nil })
+	if indexing {
+		header = append(header, "index")
+	}
+	if secured {
+		header = append(header, "secret")
+	}
+	if wide {
+		header = append(header, "behind", "raft", "gossip", "disk free", "version", "id")
+	}
+	t := c.NewTable(header...)
+	for _, m := range nodes {
+		name := any(m.Name)
+		if m.Role == oncelog.Leader {
+			name = c.Paint(console.Blue, m.Name)
+		}
+		row := []any{name, m.RoleText(), stateOf(&m, view), m.HTTPAddr, console.Number(m.AppliedIndex)}
+		if indexing {
+			row = append(row, indexProgress(m.Index, m.Columns))
+		}
+		if secured {
+			row = append(row, strings.Join(m.Secrets, " "))
+		}
+		if wide {
+			free := english.Size(m.DiskFree)
+			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, free, m.Version, m.ID)
+		}
+		t.AppendRow(row)
+	}
+	t.Render()
 }
 
 func showTestClock(c *console.Console, nodes []oncelog.Member) {
@@ -244,6 +261,10 @@ func showDisks(c *console.Console, nodes []oncelog.Member) {
 	}
 	c.Print("")
 	header := []any{"disk of", "store", "free"}
+	hasZones := slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.FailureZone != "" })
+	if hasZones {
+		header = append(header, "zone")
+	}
 	if slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.Columns != nil }) {
 		header = append(header, "columns")
 	}
@@ -253,6 +274,9 @@ func showDisks(c *console.Console, nodes []oncelog.Member) {
 			continue
 		}
 		row := []any{m.Name, size(m.StoreBytes), size(m.DiskFree)}
+		if hasZones {
+			row = append(row, m.FailureZone)
+		}
 		if m.Columns != nil {
 			row = append(row, percent(m.Columns.Share()))
 		}

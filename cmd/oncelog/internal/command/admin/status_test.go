@@ -2,6 +2,8 @@ package admin
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +31,7 @@ node  role      state        API              entry
 n1    follower  up to date   127.0.0.1:8080  53,926
 n2    follower  no response  127.0.0.1:8081  53,412
 n3    leader    up to date   127.0.0.1:8082  53,926
-n4    nonvoter  catching up  127.0.0.1:8083       7
+n4    joining   catching up  127.0.0.1:8083       7
 `, out.String())
 
 	out.Reset()
@@ -40,6 +42,54 @@ n4    nonvoter  catching up  127.0.0.1:8083       7
 	out.Reset()
 	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{wide: true}, clitest.WoundedCluster()))
 	require.Regexp(t, `(?m)^node .* behind  raft  gossip  disk free  version  id$`, out.String(), "not cut")
+}
+
+func TestStatusLeavesOutReplicasThatWereScaledAway(t *testing.T) {
+	t.Parallel()
+	view := clitest.WoundedCluster()
+	now := view.Nodes[0].SeenAt
+	view.MaxVoters, view.FailureTolerance = 3, 1
+	view.Nodes = append(view.Nodes, oncelog.Member{Name: "far", Role: oncelog.Nonvoter, NonVoting: true})
+	view.Nodes[3].StandBy = true
+	for i := range view.Nodes {
+		m := &view.Nodes[i]
+		m.Status, m.SeenAt, m.Level, m.AppliedIndex, m.HTTPAddr = oncelog.Alive, now, true, 53_926, fmt.Sprintf("10.0.0.%d:8080", i+1)
+		m.MaxVoters, m.FailureZone, m.StoreBytes, m.DiskFree = 3, fmt.Sprint("eu-", i), 1<<30, 9<<30
+	}
+	show := func(absent int, o statusOptions) string {
+		shown := *view
+		for i := range absent {
+			gone := oncelog.Member{Name: fmt.Sprint("old", i), Role: oncelog.Nonvoter, StandBy: true, Status: oncelog.Failed}
+			gone.MemoryWarning = "raise it"
+			shown.Nodes = append(slices.Clip(shown.Nodes), gone)
+		}
+		shown.Health = health.Of(&oncelog.Frame{At: now, Cluster: shown, Stats: oncelog.Stats{Unique: 1}})
+		var out strings.Builder
+		require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, o, &shown))
+		return out.String()
+	}
+	require.Equal(t, `3 of 3 voters, 1 stand-by, 1 non-voting node, n3 leads, the cluster survives 1
+failure.
+All nodes are up to date. 40 nodes without a vote don't respond. Only erasures
+wait for them, until they return or are forgotten.
+
+node  role        state       API             entry
+n1    follower    up to date  10.0.0.1:8080  53,926
+n2    follower    up to date  10.0.0.2:8080  53,926
+n3    leader      up to date  10.0.0.3:8080  53,926
+n4    stand-by    up to date  10.0.0.4:8080  53,926
+far   non-voting  up to date  10.0.0.5:8080  53,926
+Add --wide to list the 40 nodes without a vote that don't respond.
+
+disk of  store    free     zone
+n1       1.0 GiB  9.0 GiB  eu-0
+n2       1.0 GiB  9.0 GiB  eu-1
+n3       1.0 GiB  9.0 GiB  eu-2
+n4       1.0 GiB  9.0 GiB  eu-3
+far      1.0 GiB  9.0 GiB  eu-4
+`, show(40, statusOptions{}))
+	require.Contains(t, show(40, statusOptions{wide: true}), "old39  stand-by    no response")
+	require.Contains(t, show(3, statusOptions{}), "old2  stand-by    no response")
 }
 
 // The others may be storing events without this node.
@@ -80,7 +130,7 @@ func TestStatusShowsCopiesAndDisks(t *testing.T) {
 	out := show(oncelog.CopyStatus{Stage: oncelog.CopyReceiving, Bytes: 60 << 30, Done: 0.31, SecondsLeft: 400})
 	require.Contains(t, out, "n4 is receiving a copy of the store: 31% of 60.0 GiB, about 7 minutes left")
 	require.Contains(t, out, "Start 1 more node")
-	require.Contains(t, out, "n4 nonvoter copy 31%")
+	require.Contains(t, out, "n4 joining copy 31%")
 	require.Contains(t, out, "n3 60.0 GiB 40.0 GiB n4 0 MiB 50.0 GiB n3 has no room for a full copy")
 	require.Equal(t, oncelog.Good, view.Health.Tone)
 

@@ -141,6 +141,7 @@ func (g *Group) receiveCopies(ctx context.Context) {
 	}
 	g.receiver.Store = g.Store
 	g.receiver.Term = g.CurrentTerm
+	g.receiver.Fail = g.Fail
 	g.receiver.Logger = g.Logger
 	// For any other position, either skipSnapshot or the state machine responds without the files.
 	g.receiver.Needs = func(at store.RaftPosition) bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -24,6 +25,7 @@ type arrival struct {
 	store    *store.Store
 	partial  *store.Partial
 	logger   *slog.Logger
+	fail     func(error)
 	progress progress
 
 	// attempt and isDropped belong to the goroutine of [Receiver.Run].
@@ -145,6 +147,10 @@ func (a *arrival) verify(ctx context.Context) {
 		a.logger.Error("a copy of the store is unusable", "error", err)
 		a.progress.enter(oncelog.CopyStatus{})
 		a.failure = errors.Join(err, a.partial.Discard(ctx))
+		// The cluster began to use a new feature while this node was away, so no other copy would help.
+		if errors.Is(err, store.ErrFormat) {
+			a.fail(remedy.Included(fmt.Errorf("the leader's store needs a later version of oncelog, so upgrade this node: %w", err)))
+		}
 		return
 	}
 	a.progress.move(1)
@@ -153,13 +159,13 @@ func (a *arrival) verify(ctx context.Context) {
 	a.verified = incoming
 }
 
-// awaitVerdict verifies the files until they prove to be intact or corrupted. Any other failure, such as too many
-// open files, would happen to a new copy too.
+// awaitVerdict verifies the files until they prove to be intact, corrupted or of a later version. Any other failure,
+// such as too many open files, would happen to a new copy too.
 func (a *arrival) awaitVerdict(ctx context.Context) (*store.Incoming, error) {
 	var firstFailure time.Time
 	for {
 		incoming, err := a.partial.Verify(ctx, a.progress.move)
-		if err == nil || errors.Is(err, oncelog.ErrCorrupt) || ctx.Err() != nil {
+		if err == nil || errors.Is(err, oncelog.ErrCorrupt) || errors.Is(err, store.ErrFormat) || ctx.Err() != nil {
 			return incoming, err
 		}
 		firstFailure = cmp.Or(firstFailure, time.Now())

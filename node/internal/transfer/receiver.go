@@ -23,7 +23,9 @@ type Receiver struct {
 	// Term returns the node's current term.
 	Term func() uint64
 	// Needs reports whether Raft would install a snapshot of a position.
-	Needs  func(store.RaftPosition) bool
+	Needs func(store.RaftPosition) bool
+	// Fail stops the node with an error.
+	Fail   func(error)
 	Logger *slog.Logger
 
 	// current is the copy, or nil. Only Run's goroutine changes it.
@@ -130,7 +132,7 @@ func (r *Receiver) begin(id string) {
 		r.Logger.Error("a copy of the store can't be received", "error", err)
 		return
 	}
-	a := &arrival{id: parseID(id), store: r.Store, partial: partial, logger: r.Logger}
+	a := &arrival{id: parseID(id), store: r.Store, partial: partial, logger: r.Logger, fail: r.Fail}
 	a.progress.touch()
 	r.current.Store(a)
 }

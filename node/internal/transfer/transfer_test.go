@@ -145,6 +145,20 @@ func TestACopyThatCanNeverBeVerifiedIsGivenUp(t *testing.T) {
 	})
 }
 
+func TestACopyOfALaterVersionStopsTheNode(t *testing.T) {
+	t.Parallel()
+	withPair(t, func(t *testing.T, p *pair) {
+		p.tableErr, p.tableErrEnds = store.ErrFormat, time.Now().Add(time.Hour)
+		var reason error
+		p.receiver.Fail = func(err error) { reason = err }
+		began := time.Now()
+		require.Error(t, p.sender.Send(t.Context()))
+		require.ErrorContains(t, reason, "so upgrade this node")
+		require.Less(t, time.Since(began), time.Minute)
+		require.False(t, p.hasFiles())
+	})
+}
+
 func TestALostResponseCostsNoSecondCopy(t *testing.T) {
 	t.Parallel()
 	withPair(t, func(t *testing.T, p *pair) {

@@ -72,6 +72,9 @@ type Erasures struct {
 	Count uint64 `json:"erased"`
 	// Pending names the nodes whose files may still contain erased events.
 	Pending []string `json:"pending"`
+	// Absent names the Pending nodes that have no vote, and don't respond. They stay pending until they return, or
+	// until the cluster forgets them.
+	Absent []string `json:"absent,omitempty"`
 	// Recent has the last requests, the newest first.
 	Recent []ErasureRecord `json:"recent"`
 	// Purging has the position that each node's running purge has reached, by the node's name. It only shows

@@ -32,6 +32,8 @@ func (d delegate) CatchUp(ctx context.Context) error { return d.n.prepare(ctx, o
 
 func (d delegate) Answers() map[uuid.UUID]membership.Answer { return d.n.monitor.Answers() }
 
+func (d delegate) Absent() map[uuid.UUID]oncelog.Member { return d.n.monitor.Absent() }
+
 func (d delegate) Members() map[uuid.UUID]string { return d.n.cluster.Members() }
 
 func (d delegate) AskMembers(ctx context.Context) map[uuid.UUID]membership.Status {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/health"
 	"github.com/oncelog/oncelog/node/internal/metrics"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -113,19 +114,7 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		"Retention rules and keeps of meters that are paused after a restore, until someone confirms them.",
 		float64(f.Cluster.RestingRules))
 	scrapeBackupStatus(s, f.Cluster.Backup)
-	lag, up := make(map[string]uint64), make(map[string]float64)
-	for _, m := range f.Cluster.Nodes {
-		lag[m.Name] = max(lag[m.Name], m.Lag) // a dead node and its successor have the same name
-		if m.Status == oncelog.Alive {
-			up[m.Name] = 1
-		}
-	}
-	for name, entries := range lag {
-		s.Gauge("oncelog_cluster_lag_entries",
-			"Committed log entries that a node has yet to apply, as this node sees the cluster.",
-			float64(entries), "node", name)
-		s.Gauge("oncelog_cluster_node_up", "1 if a node is alive, as this node sees the cluster, else 0.", up[name], "node", name)
-	}
+	scrapeNodes(s, &f.Cluster)
 	for _, c := range n.consumers.Known(ctx) {
 		s.Gauge("oncelog_consumer_lag_events", "Events that a consumer still has to process, 1,000,000 at most.",
 			float64(c.Lag), "consumer", c.Name)
@@ -138,6 +127,30 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		s.Truth("oncelog_consumer_blocked",
 			"1 while a consumer hands out no events because of dead letters or retention, else 0.",
 			c.Blocked != "", "consumer", c.Name)
+	}
+}
+
+// scrapeNodes only counts the absent members. With series of their own, each scale-down would raise alerts.
+func scrapeNodes(s metrics.Scrape, c *oncelog.Cluster) {
+	absent, present := health.Absent(c)
+	lag, up, standBys := make(map[string]uint64), make(map[string]float64), 0
+	for _, m := range present {
+		lag[m.Name] = max(lag[m.Name], m.Lag) // a dead node and its successor have the same name
+		if m.Status == oncelog.Alive {
+			up[m.Name] = 1
+		}
+		if m.StandBy && m.Level {
+			standBys++
+		}
+	}
+	s.Gauge("oncelog_cluster_stand_bys", "Stand-bys that are up to date, as this node sees the cluster.", float64(standBys))
+	s.Gauge("oncelog_cluster_absent_members",
+		"Stand-bys and non-voting members that don't respond. The series by node leave them out.", float64(len(absent)))
+	for name, entries := range lag {
+		s.Gauge("oncelog_cluster_lag_entries",
+			"Committed log entries that a node has yet to apply, as this node sees the cluster.",
+			float64(entries), "node", name)
+		s.Gauge("oncelog_cluster_node_up", "1 if a node is alive, as this node sees the cluster, else 0.", up[name], "node", name)
 	}
 }
 

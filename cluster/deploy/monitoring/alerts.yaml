@@ -12,7 +12,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Nothing can be stored, no node knows a leader
-          do: Start the nodes that are down, each with its own data directory. Two of three are enough.
+          do: Start the nodes that are down, each with its own data directory. Two of three are enough. With max-voters, "oncelog status" names the voters that are needed.
           runbook: troubleshooting.md#no-leader
       - alert: OncelogCopiesDiffer
         expr: increase(oncelog_cluster_digest_mismatches_total[10m]) > 0
@@ -225,7 +225,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: One more failure stops writes
-          do: '"oncelog status" names the node that is down or behind. Start it with its own data directory. If the node is permanently lost, replace it.'
+          do: '"oncelog status" names the node that is down or behind. Start it with its own data directory. If the node is permanently lost, replace it. With max-voters, any new node can take its vote.'
           runbook: operations.md#replace-a-dead-node
       - alert: OncelogDiskFilling
         expr: >

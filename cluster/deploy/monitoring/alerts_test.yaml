@@ -28,7 +28,7 @@ tests:
           - exp_labels: { severity: page, job: o, instance: n1 }
             exp_annotations:
               summary: One more failure stops writes
-              do: '"oncelog status" names the node that is down or behind. Start it with its own data directory. If the node is permanently lost, replace it.'
+              do: '"oncelog status" names the node that is down or behind. Start it with its own data directory. If the node is permanently lost, replace it. With max-voters, any new node can take its vote.'
               runbook: operations.md#replace-a-dead-node
   # A backup was restored, and the old machines came back where the two logs could not see each other.
   - interval: 15s
@@ -69,7 +69,7 @@ tests:
     alert_rule_test:
       - eval_time: 3m30s
         alertname: OncelogNoLeader
-        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: &none { summary: 'Nothing can be stored, no node knows a leader', do: 'Start the nodes that are down, each with its own data directory. Two of three are enough.', runbook: troubleshooting.md#no-leader } }]
+        exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: &none { summary: 'Nothing can be stored, no node knows a leader', do: 'Start the nodes that are down, each with its own data directory. Two of three are enough. With max-voters, "oncelog status" names the voters that are needed.', runbook: troubleshooting.md#no-leader } }]
       - eval_time: 12m
         alertname: OncelogNoLeader
         exp_alerts: [{ exp_labels: { severity: page, job: o }, exp_annotations: *none }]

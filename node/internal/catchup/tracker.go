@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -22,6 +23,9 @@ const (
 	// reportPatience is how long a node that has installed a copy waits to hear that the backups have reached its new
 	// log. It covers several rounds of the backups, or an election.
 	reportPatience = time.Minute
+	// standByPatience is how long the entries for a silent stand-by are kept. That covers a restart, and after it,
+	// the stand-by was most likely scaled away. It doesn't apply to a non-voting member, whose copy may have a long way.
+	standByPatience = 10 * time.Minute
 )
 
 // Tracker tells the truncation of the Raft log what the other members and the backups still need.
@@ -57,6 +61,13 @@ type member struct {
 	needsCopy bool
 	// objection is why the tracker stopped keeping the member's entries, or "".
 	objection string
+	// silentSince is when this node first missed the member as a stand-by. It's zero for all others.
+	silentSince time.Time
+}
+
+// isScaledAway reports whether the member is a stand-by that is no longer expected back.
+func (m member) isScaledAway() bool {
+	return !m.silentSince.IsZero() && time.Since(m.silentSince) >= standByPatience
 }
 
 // Start makes the first decision. Call it before the log is truncated.
@@ -97,7 +108,7 @@ func (t *Tracker) decide() uint64 {
 	if err != nil {
 		return 0 // the log has stopped the node
 	}
-	answers, current := t.Cluster.Answers(), sync.OnceValue(t.currentLimits)
+	answers, absent, current := t.Cluster.Answers(), t.Cluster.Absent(), sync.OnceValue(t.currentLimits)
 	members := make(map[uuid.UUID]member)
 	// Later entries stay until the next decision, because a member that is far behind now may need them by then.
 	keepFrom := t.Group.Store.Applied().Index
@@ -108,13 +119,18 @@ func (t *Tracker) decide() uint64 {
 		m, before := t.observe(id, answers), t.member(id)
 		from, canHelp := m.needs(first)
 		m.needsCopy = !canHelp
-		if canHelp {
+		if absent[id].StandBy {
+			m.silentSince = cmp.Or(before.silentSince, time.Now())
+		}
+		if m.isScaledAway() {
+			m.objection = "it's a stand-by, and has been silent for too long"
+		} else if canHelp {
 			m.objection = t.objection(from, current)
 		}
 		if canHelp && m.objection == "" {
 			keepFrom = min(keepFrom, from)
 		}
-		if m.isAbsent && !m.isGuess && m.objection != "" && before.objection == "" {
+		if m.isAbsent && !m.isGuess && !absent[id].StandBy && m.objection != "" && before.objection == "" {
 			t.Logger.Warn("the entries for an absent member are no longer kept, so it will get a full copy",
 				"node", name, "reason", m.objection)
 		}
@@ -196,13 +212,14 @@ func (t *Tracker) Applied(id uuid.UUID) uint64 {
 	return m.Applied
 }
 
-// HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs.
+// HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs. It's also
+// true of a stand-by that is no longer expected back.
 func (t *Tracker) HasGivenUp(id uuid.UUID) bool {
 	m := t.member(id)
 	// The member may have installed a copy since its last status.
 	first, _ := t.Group.Log.FirstIndex() // after an error, the log has stopped the node
 	hasCopy := t.Group.CopiedTo(id) >= max(first, 1)
-	return m.isAbsent && m.needsCopy && !m.isGuess && !hasCopy
+	return m.isScaledAway() || m.isAbsent && m.needsCopy && !m.isGuess && !hasCopy
 }
 
 // Describe sets how each absent member of a cluster would catch up. The leader's log decides that.

@@ -33,6 +33,11 @@ func (e *Eraser) Erasures(ctx context.Context) (oncelog.Erasures, error) {
 	latest := e.latestAnswers(ctx)
 	due := e.Group.FSM.PurgeDue() // after asking, which can take long enough for a retry to arrive
 	shown.Pending = e.names(func(id uuid.UUID) bool { return latest[id].Purged < due })
+	absent := e.Cluster.Absent()
+	shown.Absent = e.names(func(id uuid.UUID) bool {
+		_, isAbsent := absent[id]
+		return isAbsent && latest[id].Purged < due
+	})
 	shown.Purging = e.progress(latest)
 	return shown, nil
 }

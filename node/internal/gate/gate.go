@@ -7,7 +7,8 @@
 // respond counts as recorded.
 //
 // The gate can't protect a member that goes back to an earlier version and doesn't respond even once
-// before the kind is used.
+// before the kind is used. Nor does it wait for a stand-by or a non-voting member that is silent, because
+// most of them never return. If one does, and lacks the kind, it stops until it's upgraded.
 package gate
 
 import (
@@ -44,6 +45,8 @@ type Gate struct {
 	FSM    *raftfsm.FSM
 	Roster part.Roster
 	Group  Group
+	// Absent is [part.Cluster.Absent].
+	Absent func() map[uuid.UUID]oncelog.Member
 	// Rounds passes responses from Hear to Run. It must have room for one value.
 	Rounds chan map[uuid.UUID]membership.Status
 	Logger *slog.Logger
@@ -56,8 +59,8 @@ type Gate struct {
 	heard raftfsm.Kinds
 }
 
-// Check returns an [oncelog.ErrNotReady] unless all members know a kind of command. It only asks
-// them if the kind is newer than the last release, and isn't in use yet.
+// Check returns an [oncelog.ErrNotReady] unless all members, except absent ones, know a kind of command. It only
+// asks them if the kind is newer than the last release, and isn't in use yet.
 func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	if g.FSM.Uses(kind) {
 		return nil
@@ -66,13 +69,17 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	if kind <= released {
 		return g.checkReported(members, kind)
 	}
-	known := g.known(members, g.Roster.AskMembers(ctx))
+	answers := g.Roster.AskMembers(ctx)
+	known, absent := g.known(members, answers), g.Absent()
 	var unheard error
 	if len(members) == 0 {
 		unheard = fmt.Errorf("%w: this node hasn't heard from its cluster yet", oncelog.ErrNotReady)
 	}
 	for id, name := range members {
+		_, responds := answers[id]
+		_, isAbsent := absent[id]
 		switch latest, ok := known[id]; {
+		case isAbsent && !responds:
 		case !ok:
 			unheard = fmt.Errorf("%w: the version of node %s is unknown, because it hasn't responded yet", oncelog.ErrNotReady, name)
 		case latest < kind:
@@ -90,7 +97,10 @@ func (g *Gate) checkReported(members map[uuid.UUID]string, kind raftfsm.Kind) er
 	maps.Copy(reported, g.heard)
 	g.mu.Unlock()
 	for id, name := range members {
-		if latest, ok := reported[id]; ok && latest < kind {
+		if latest, ok := reported[id]; !ok || latest >= kind {
+			continue
+		}
+		if _, isAbsent := g.Absent()[id]; !isAbsent {
 			return earlierVersion(name)
 		}
 	}

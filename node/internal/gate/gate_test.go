@@ -27,6 +27,7 @@ type leader struct {
 	members map[uuid.UUID]string
 	// running contains the status of each member that responds.
 	running map[uuid.UUID]membership.Status
+	absent  map[uuid.UUID]oncelog.Member
 	index   uint64
 	asked   int
 }
@@ -47,6 +48,7 @@ func newLeader(t *testing.T) *leader {
 // restart makes the gate forget everything that isn't in the log.
 func (l *leader) restart() {
 	l.Gate = &Gate{FSM: l.FSM, Roster: l, Group: l, Logger: slog.New(slog.DiscardHandler)}
+	l.Absent = func() map[uuid.UUID]oncelog.Member { return l.absent }
 }
 
 func (l *leader) Members() map[uuid.UUID]string { return l.members }
@@ -143,6 +145,21 @@ func TestAMemberThatIsDownCountsAsRecorded(t *testing.T) {
 
 	l.members[uuid.UUID{4}] = "n4"
 	l.requireRefused(next, "the version of node n4 is unknown")
+}
+
+func TestASilentStandByBlocksNoKind(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t)
+	l.run(raftfsm.Kinds{n1: next, n2: next, n3: raftfsm.KindFunctions})
+	l.round()
+	neverHeard := uuid.UUID{4}
+	l.members[neverHeard] = "n4"
+	l.absent = map[uuid.UUID]oncelog.Member{n3: {}, neverHeard: {}}
+	l.requireRefused(next, "node n3 runs an earlier version") // it has just returned
+
+	delete(l.running, n3)
+	require.NoError(t, l.Check(t.Context(), next))
+	require.NoError(t, l.Check(t.Context(), raftfsm.KindThresholds))
 }
 
 // The member goes back to an earlier version, responds once, and stops before the next round.

@@ -34,7 +34,7 @@ func (s *Service) ChangeMeter(
 	}
 	// A repeat waits too, because the response to the first request may have been lost. See maxStaleness.
 	if hasEffect || m.IsRevised() {
-		s.Cluster.AwaitMembers(ctx)
+		s.awaitAllNodes(ctx)
 	}
 	return s.status(ctx, m), hasEffect, nil
 }

@@ -40,7 +40,7 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 		return status, created, fmt.Errorf("%w: %s", oncelog.ErrRefused, status.Failure)
 	}
 	if m.IsBalance() && created { // a node only checks grants once it knows their meter
-		s.Cluster.AwaitMembers(ctx)
+		s.awaitAllNodes(ctx)
 	} else {
 		s.awaitIfReplacing(ctx)
 	}
@@ -75,7 +75,7 @@ func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operati
 // maxStaleness.
 func (s *Service) awaitIfReplacing(ctx context.Context) {
 	if set := s.Store.MeterSet(); int(set.Last) > len(set.All) {
-		s.Cluster.AwaitMembers(ctx)
+		s.awaitAllNodes(ctx)
 	}
 }
 

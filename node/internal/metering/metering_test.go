@@ -122,6 +122,21 @@ func TestCreatingAMeterAfterARemovalWaitsForAllNodes(t *testing.T) {
 	require.Equal(t, 1, n.awaited)
 }
 
+// Nobody waits for a silent stand-by, but it may keep checking limits with the number of a removed meter.
+func TestAChangeOutlastsWhatASilentNodeKnows(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var pending []string
+		s := &Service{Cluster: &part.Funcs{AwaitMembersFunc: func(context.Context) []string { return pending }}}
+		began := time.Now()
+		s.awaitAllNodes(t.Context())
+		require.Zero(t, time.Since(began))
+		pending = []string{"n4"}
+		s.awaitAllNodes(t.Context())
+		require.Equal(t, maxStaleness, time.Since(began))
+	})
+}
+
 func (*lagging) Tick() (tick uint64, leads bool) { return 0, false }
 
 func TestRetentionOnlyWaitsForAMeterThatCanFinish(t *testing.T) {

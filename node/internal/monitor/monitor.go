@@ -21,6 +21,9 @@ const (
 	hurry    = 250 * time.Millisecond
 	// awayTime is how long a node must have been silent for that, and its return, to be reported.
 	awayTime = 900 * time.Millisecond
+	// An outage is logged after outageTime, and then every outageInterval.
+	outageTime     = 5 * time.Second
+	outageInterval = time.Minute
 )
 
 // Config contains everything that a monitor needs from its node.
@@ -63,6 +66,8 @@ type Monitor struct {
 	// that were away and still have to catch up.
 	away      map[uuid.UUID]silence
 	returning map[uuid.UUID]bool
+	// outageDue is when tellOutage logs next, or zero while there is a leader.
+	outageDue time.Time
 
 	// asked makes Run contact the nodes immediately.
 	asked chan struct{}
@@ -141,6 +146,7 @@ func (m *Monitor) look(ctx context.Context) time.Duration {
 	}
 	f.Cluster.Health = health.Of(f)
 	m.tell(changes)
+	m.tellOutage(f)
 	m.publish(f, began, answers, changes)
 
 	untilNext := membership.UntilNext(interval)
@@ -232,6 +238,21 @@ func (m *Monitor) tell(changes []oncelog.Change) {
 	}
 }
 
+// tellOutage logs which voters a cluster without a leader needs. If the votes move, nobody else can know that, and
+// a load balancer doesn't pass requests for the status to nodes that aren't ready.
+func (m *Monitor) tellOutage(f *oncelog.Frame) {
+	c := &f.Cluster
+	switch {
+	case c.Leader != "" || c.Voters == 0 || c.MaxVoters == 0:
+		m.outageDue = time.Time{}
+	case m.outageDue.IsZero():
+		m.outageDue = f.At.Add(outageTime)
+	case !f.At.Before(m.outageDue):
+		m.outageDue = f.At.Add(outageInterval)
+		m.Logger.Warn("this node is waiting for a majority of the voters", "status", c.Health.Text, "advice", c.Health.Advice)
+	}
+}
+
 // attributesOf describes a change of leader. Without a measured gap, clients may still be waiting at a node
 // that doesn't respond, so it doesn't claim a gap of 0.
 func attributesOf(c *oncelog.Change) []any {
@@ -302,6 +323,23 @@ func (m *Monitor) Answers() map[uuid.UUID]membership.Answer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.answers
+}
+
+// Absent returns the stand-bys and the non-voting members that didn't respond for the last frame.
+func (m *Monitor) Absent() map[uuid.UUID]oncelog.Member {
+	m.mu.Lock()
+	f := m.frame
+	m.mu.Unlock()
+	if f == nil {
+		return nil
+	}
+	absent, _ := health.Absent(&f.Cluster)
+	byID := make(map[uuid.UUID]oncelog.Member)
+	for _, member := range absent {
+		id, _ := uuid.Parse(member.ID)
+		byID[id] = member
+	}
+	return byID
 }
 
 // View returns the current state of the cluster: the leader and the members as this node knows

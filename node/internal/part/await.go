@@ -2,9 +2,11 @@ package part
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/internal/health"
 	"github.com/oncelog/oncelog/internal/sleep"
 )
 
@@ -26,14 +28,16 @@ func AwaitMembers(
 	unknown := c.CatchUp(ctx) != nil
 	for index := applied(); ; {
 		now, err := view(ctx)
+		isPending := func(n oncelog.Member) bool { return unknown || n.AppliedIndex < index && n.Status != oncelog.Left }
 		pending = nil
 		for _, n := range now.Nodes {
-			if unknown || n.AppliedIndex < index && n.Status != oncelog.Left {
+			if isPending(n) {
 				pending = append(pending, n.Name)
 			}
 		}
-		if len(pending) == 0 && err == nil {
-			return nil
+		// A replica that was scaled away would delay every change until it's forgotten.
+		if _, present := health.Absent(&now); err == nil && !slices.ContainsFunc(present, isPending) {
+			return pending
 		}
 		if !sleep.For(ctx, pause) {
 			return pending

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -24,8 +25,10 @@ type Cluster interface {
 	CatchUp(ctx context.Context) error
 	// Answers returns the last status that each node has reported. It sends no requests.
 	Answers() map[uuid.UUID]membership.Answer
-	// AwaitMembers waits up to 3 s until all nodes have applied everything acknowledged before the call.
-	// It returns the names of the nodes that haven't. Without a quorum, it returns all nodes.
+	// Absent returns the stand-bys and the non-voting members that didn't respond to the last round of requests.
+	Absent() map[uuid.UUID]oncelog.Member
+	// AwaitMembers waits up to 3 s until all nodes, except absent ones, have applied everything acknowledged before the
+	// call. It returns the names of the nodes that haven't, even absent ones. Without a quorum, it returns all nodes.
 	AwaitMembers(ctx context.Context) (pending []string)
 	Roster
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -15,6 +16,7 @@ type Funcs struct {
 	ProposeFunc      func(context.Context, ...raftfsm.Operation) (uint64, error)
 	CatchUpFunc      func(context.Context) error
 	AnswersFunc      func() map[uuid.UUID]membership.Answer
+	AbsentFunc       func() map[uuid.UUID]oncelog.Member
 	MembersFunc      func() map[uuid.UUID]string
 	AskMembersFunc   func(context.Context) map[uuid.UUID]membership.Status
 	AwaitMembersFunc func(context.Context) []string
@@ -30,6 +32,9 @@ func (f *Funcs) CatchUp(ctx context.Context) error { return f.CatchUpFunc(ctx) }
 
 // Answers implements [Cluster].
 func (f *Funcs) Answers() map[uuid.UUID]membership.Answer { return f.AnswersFunc() }
+
+// Absent implements [Cluster].
+func (f *Funcs) Absent() map[uuid.UUID]oncelog.Member { return f.AbsentFunc() }
 
 // Members implements [Roster].
 func (f *Funcs) Members() map[uuid.UUID]string { return f.MembersFunc() }

@@ -65,6 +65,23 @@ func TestEraseShowsTheProgressOfThePurge(t *testing.T) {
 	})
 }
 
+func TestEraseExplainsTheWaitForASilentStandBy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		log := clitest.ClientOfHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+			if time.Since(begun) > 5*time.Second {
+				_, _ = fmt.Fprint(w, `{"pending":[]}`)
+				return
+			}
+			_, _ = fmt.Fprint(w, `{"pending":["n4"],"absent":["n4"]}`)
+		})
+		var said strings.Builder
+		require.NoError(t, AwaitPurge(t.Context(), &console.Console{Err: &said}, log, []string{"n4"}))
+		require.Equal(t, 1, strings.Count(said.String(), "n4 has no vote, and doesn't respond."))
+	})
+}
+
 // A time can be given as a duration before or after now.
 func TestTimesOfFlags(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -25,8 +26,12 @@ func AwaitPurge(ctx context.Context, c *console.Console, log *client.Client, pen
 	var toldAt time.Time
 	for len(latest.Pending) > 0 {
 		hasAdvanced := !maps.Equal(latest.Purging, told.Purging)
-		if !slices.Equal(latest.Pending, told.Pending) || hasAdvanced && time.Since(toldAt) >= ProgressInterval {
+		hasChanged := !slices.Equal(latest.Pending, told.Pending) || !slices.Equal(latest.Absent, told.Absent)
+		if hasChanged || hasAdvanced && time.Since(toldAt) >= ProgressInterval {
 			c.Say("waiting for these nodes to purge their files: %s", PendingText(latest))
+			if len(latest.Absent) > 0 {
+				c.Say("%s", AbsentText(latest))
+			}
 			told = latest
 			toldAt = time.Now()
 			unusual.Reset(patience)
@@ -48,6 +53,16 @@ func AwaitPurge(ctx context.Context, c *console.Console, log *client.Client, pen
 		}
 	}
 	return nil
+}
+
+// AbsentText explains why the absent nodes are pending. There must be at least one.
+func AbsentText(all oncelog.Erasures) string {
+	if len(all.Absent) == 1 {
+		return all.Absent[0] + ` has no vote, and doesn't respond. It stays pending until it returns, until it's forgotten ` +
+			`(see the setting forget-after), or until you run "oncelog leave ` + all.Absent[0] + ` --force".`
+	}
+	return fmt.Sprintf(`%d of these nodes have no vote, and don't respond. They stay pending until they return, until they are `+
+		`forgotten (see the setting forget-after), or until you run "oncelog leave NODE --force" for each.`, len(all.Absent))
 }
 
 // PendingText names the pending nodes, with the positions that their purges have reached.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -43,8 +44,9 @@ func beginBackup(
 			return nil, 0, err
 		}
 		// The purge may have ended since the last attempt, so there is one more even then.
-		purged = len(erasures.Pending) == 0
-		cli.SayPending(c, erasures.Pending, "are still purging erased events, which delays the backup")
+		purging := slices.DeleteFunc(erasures.Pending, func(name string) bool { return slices.Contains(erasures.Absent, name) })
+		purged = len(purging) == 0
+		cli.SayPending(c, purging, "are still purging erased events, which delays the backup")
 	}
 }
 

@@ -60,4 +60,7 @@ func showErasures(c *console.Console, all oncelog.Erasures) {
 		state = "These nodes' files may still contain erased events: " + cli.PendingText(all)
 	}
 	c.Print("%s", c.Wrap("Erased in total: "+english.Count(all.Count, "event")+". "+state))
+	if len(all.Absent) > 0 {
+		c.Print("%s", c.Wrap(cli.AbsentText(all)))
+	}
 }

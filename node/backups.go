@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -70,7 +71,7 @@ func (n *Node) recordStart() {
 // recordTime saves the log's own time before a single node stops. Otherwise, that time would stand still for a node
 // that only runs briefly, and its old backups would never expire. In a cluster, the next leader has heard the time.
 func (n *Node) recordTime() {
-	if n.copier == nil || !n.stopsNormally() || len(n.group.Members().Servers) > 1 || (copiedLog{n}).Leads() == 0 {
+	if n.copier == nil || !n.stopsNormally() || !n.isOnlyVoter() || (copiedLog{n}).Leads() == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
@@ -129,13 +130,16 @@ func (n *Node) mayFound(ctx context.Context) (waiting string, err error) {
 	return "", nil
 }
 
+// isOnlyVoter reports whether no other member could lead after this node has stopped.
+func (n *Node) isOnlyVoter() bool { return slices.Equal(n.group.Voters(), []uuid.UUID{n.group.Self}) }
+
 // copyTheRest copies the last entries of a node that stops normally. It returns an error if entries are left
 // that no other member could copy.
 func (n *Node) copyTheRest() error {
 	if n.copier == nil || !n.stopsNormally() {
 		return nil
 	}
-	isAlone := len(n.group.Members().Servers) == 1
+	isAlone := n.isOnlyVoter()
 	if !isAlone && !n.copier.IsResponsible() {
 		return nil
 	}
@@ -161,7 +165,8 @@ func (n *Node) backupStatus(c *oncelog.Cluster, answers map[uuid.UUID]membership
 		if id == n.group.Self {
 			a.Backup = n.backupReport() // the answer may be a second old
 		}
-		if ok && a.At.Equal(answers[n.group.Self].At) {
+		neverLeads := m.NonVoting && m.Role == oncelog.Nonvoter // so it needs no backup-to
+		if ok && a.At.Equal(answers[n.group.Self].At) && !neverLeads {
 			members = append(members, archive.Member{Name: m.Name, Leads: m.Role == oncelog.Leader, Report: a.Backup})
 		}
 	}

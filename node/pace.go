@@ -26,6 +26,9 @@ func (n *Node) mayLead() bool {
 	if n.running.Err() != nil || n.guard.Err(oncelog.ErrUnavailable) != nil || n.dir.Identity().Regression != nil {
 		return false
 	}
+	if losesVote := n.config.NonVoting || n.config.MaxVoters > 0 && n.isStopping.Load(); losesVote {
+		return false
+	}
 	isUpToDate := n.group.CommitIndex() <= n.group.Store.Applied().Index+maxUnapplied
 	return isUpToDate && n.disk.Err() == nil && n.group.Store.Damage() == nil
 }
@@ -40,5 +43,6 @@ func (n *Node) copied() (progress float64) {
 	return progress
 }
 
-// IsSlow reports whether clients should prefer other nodes. They can't avoid a slow leader.
-func (s service) IsSlow() bool { return s.pace.IsSlow() && !s.IsLeader() }
+// IsSlow reports whether clients should prefer other nodes. They can't avoid a slow leader. Nobody measures
+// a non-voting node, but it's meant for distant places.
+func (s service) IsSlow() bool { return (s.config.NonVoting || s.pace.IsSlow()) && !s.IsLeader() }

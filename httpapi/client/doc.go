@@ -43,7 +43,7 @@
 //
 // If a node says that it's much slower than the others, the client sends that node's share of the calls to
 // the other nodes for a minute. The slow node still gets the retries, and its share of stale reads and of calls
-// that can't be retried. Open streams stay where they are.
+// that can't be retried. Open streams stay where they are. A non-voting node always says that it's slow.
 //
 // Retries never store an event twice. If only the response was lost, the receipt of the retried
 // event reports a duplicate. A call that isn't safe to repeat, such as [Client.SeekConsumer], is

@@ -20,6 +20,8 @@ type View[S any] struct {
 	client *Client
 	query  oncelog.Query
 	apply  func(*S, oncelog.Record)
+	// consistency is [oncelog.Stale] for a view from [NewStaleView].
+	consistency oncelog.Consistency
 	// begun counts the catch-ups that have begun.
 	begun atomic.Uint64
 	// advanced is the time from created to the last event or completed request.
@@ -64,10 +66,22 @@ func NewView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.R
 	return &View[S]{client: c, query: q, apply: apply, created: time.Now(), turn: make(chan struct{}, 1)}
 }
 
+// NewStaleView is like [NewView], but its Read only catches up with what a node has itself, so it needs neither the
+// leader nor a majority. That suits a non-voting node in a distant region.
+//
+// The state can lack any number of recent events, even the caller's own, and keeps erased events until the node has
+// applied their erasure. Give the client only one node: while its nodes disagree about erasures, the view keeps starting over.
+func NewStaleView[S any](c *Client, q oncelog.Query, apply func(state *S, r oncelog.Record)) *View[S] {
+	v := NewView(c, q, apply)
+	v.consistency = oncelog.Stale
+	return v
+}
+
 // Read calls read with a state that has every matching event that any node had acknowledged before the call, and
 // no event that was erased before it. If Read can't make sure of that, for example without a majority, it returns an
 // error instead. The next call continues where this one has stopped, unless the view must start over. Concurrent
 // calls share their requests, and a wait for another call that makes no progress counts toward the client's timeout.
+// A view from [NewStaleView] only promises what the node that responds has applied.
 //
 // Unless ctx has a deadline, Read takes as long as it keeps loading events. A proxy must pass on the headers Prefer
 // and Oncelog-Epoch. Otherwise, the error is an [errors.ErrUnsupported].
@@ -146,6 +160,9 @@ type goal struct {
 	newest uint64
 }
 
+// mixedEpochs differs from every node's epoch, so it makes the next catch-up start over.
+const mixedEpochs = "mixed"
+
 // errNewEpoch means that the state may have events that the log no longer has.
 var errNewEpoch = errors.New("the log has a new epoch")
 
@@ -211,7 +228,7 @@ const (
 // loadStride applies the events of the next positions.
 func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error {
 	continues := v.rest.After > 0
-	r := &eventReader{client: v.client, query: v.rest, yield: v.add, responded: continues, waited: v.stalled}
+	r := &eventReader{client: v.client, query: v.rest, consistency: v.consistency, yield: v.add, responded: continues, waited: v.stalled}
 	v.stalled = 0
 	last := r.query.After + stride
 	r.query.Before = last + 1
@@ -233,7 +250,8 @@ func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error 
 			return err
 		}
 		// The view also passes the events that don't match, so that no node examines them again.
-		r.query.After = min(last, newest)
+		// A stale read can reach a node that is behind the view.
+		r.query.After = max(r.query.After, min(last, newest))
 		return nil
 	})
 	v.rest = r.query
@@ -244,6 +262,9 @@ func (v *View[S]) loadStride(ctx context.Context, g *goal, stride uint64) error 
 func (v *View[S]) aim(g *goal, epoch string, newest uint64) error {
 	if g.epoch != "" {
 		g.newest = min(g.newest, newest) // A restore may have shortened the log since.
+		if v.consistency == oncelog.Stale && epoch != g.epoch {
+			v.epoch = mixedEpochs // This node may be behind, and return events that the first one had erased.
+		}
 		return nil
 	}
 	if v.epoch != "" && v.epoch != epoch {

@@ -5,6 +5,7 @@ import { post } from './api.js';
 import { $, facts, h, popOver, put, set, update } from './dom.js';
 import { Figure } from './figure.js';
 import { age, clock, clockOrDay, lagText, several, sizeText, whole } from './format.js';
+import { isAbsent, presentNodes, roleOf, shownNodes } from './members.js';
 import './publish.js';
 import { may } from './session.js';
 import * as tail from './tail.js';
@@ -43,10 +44,11 @@ export function showLost() {
 }
 
 function draw(frame) {
-  figure.show(samples, frame.cluster.nodes, changes.filter((c) => c.what === 'leads'));
-  frame.cluster.nodes.forEach((node) => drawNode(node, frame));
+  const shown = shownNodes(frame);
+  figure.show(samples, shown, changes.filter((c) => c.what === 'leads'));
+  shown.forEach((node) => drawNode(node, frame));
   const responding = frame.cluster.nodes.filter((node) => node.seen_at >= frame.at);
-  drawWarnings(frame.cluster.nodes, responding);
+  drawWarnings(frame, responding);
   drawTroubles(frame.cluster);
   drawDisks(responding);
   drawTotals(frame.stats);
@@ -58,7 +60,8 @@ function draw(frame) {
 
 // ---- Nodes ----
 
-function drawNode(node, { at, cluster }) {
+function drawNode(node, frame) {
+  const { at, cluster } = frame;
   const lane = figure.lanes.get(node.name);
   const responds = node.seen_at >= at;
   const linksOf = (name) => (cluster.broken_links ?? []).filter((link) => link.nodes.includes(name));
@@ -67,11 +70,12 @@ function drawNode(node, { at, cluster }) {
   // If the other end has more broken links, the fault is probably there.
   const isCut = links.some((link) => link.nodes.every((end) => linksOf(end).length <= links.length));
   const lags = !node.level || isCut || hasSlowFault(node);
-  put(lane.role, !runs ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
+  const absent = isAbsent(node, frame);
+  put(lane.role, [runs || absent ? roleOf(node) : 'offline', node.failure_zone].filter(Boolean).join(', '));
   put(lane.state, isCut ? 'broken link' : responds ? stateOf(node, cluster) : 'no response');
   const silence = node.seen_at ? `since ${clockOrDay(node.seen_at)}` : 'not seen yet';
   put(lane.place, !responds ? silence : `entry ${whole(node.applied_index)}`);
-  set(lane.row, 'data-state', !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
+  set(lane.row, 'data-state', absent ? 'absent' : !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
 }
 
 const slowStates = { disk: 'slow disk', cpu: 'slow CPU' };
@@ -86,7 +90,7 @@ function stateOf(node, cluster) {
   return node.level ? 'up to date' : `${whole(node.lag)} behind`;
 }
 
-function drawWarnings(nodes, responding) {
+function drawWarnings(frame, responding) {
   const memory = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
   const keys = (node) => h('li', {}, h('b', {}, 'Keys are overdue'), `: ${node.key_warning}.`);
   const room = (node) => h('li', {}, h('b', {}, `${node.name} has no room for a full copy`),
@@ -94,9 +98,9 @@ function drawWarnings(nodes, responding) {
   const conflict = ({ topic, count, position }) => h('li', {},
     h('b', {}, `${whole(count)} ${count === 1 ? 'conflict' : 'conflicts'} in ${topic}`),
     `: events weren't stored, because their event_id was in use with another payload, most recently that of event ${whole(position)}.`);
-  update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(memory),
+  update($('node-warnings'), presentNodes(frame).filter((node) => node.memory_warning).map(memory),
     responding.filter((node) => node.key_warning).map(keys),
-    responding.filter((node) => node.copy_lacks_bytes).map(room), conflictsOf(nodes).map(conflict));
+    responding.filter((node) => node.copy_lacks_bytes).map(room), conflictsOf(frame.cluster.nodes).map(conflict));
 }
 
 // conflictsOf adds up the conflicts that the nodes have seen, by topic. Each sum has the latest position.
@@ -129,7 +133,7 @@ function inspect(name, button) {
   const lead = h('button', { type: 'button', click: transfer }, `Make ${name} the leader`);
   const sheet = popOver(button,
     h('h3', {}, name),
-    facts({ API: node.http_addr, Raft: node.raft_addr, Gossip: node.gossip_addr, Version: node.version, 'Free disk space': free && sizeText(free), Id: node.id }),
+    facts({ API: node.http_addr, Raft: node.raft_addr, Gossip: node.gossip_addr, Zone: node.failure_zone, Version: node.version, 'Free disk space': free && sizeText(free), Id: node.id }),
     may('admin') && node.level && node.role === 'follower' && lead);
 }
 

@@ -5,7 +5,10 @@ import { dress, h, put, s, set } from './dom.js';
 import { clock, millis, whole } from './format.js';
 
 const views = { near: { step: 1, bars: 120 }, far: { step: 10, bars: 90 } };
-const laneHeight = 54, curveHeight = 50, flagHeight = 20, flagWidth = 230;
+const curveHeight = 50, flagHeight = 20, flagWidth = 230;
+
+// With many nodes, lower lanes keep the curves in sight.
+const laneHeightFor = (nodes) => nodes > 7 ? 38 : 54;
 
 // What has the same unit has the same scale: few duplicates look like few.
 const events = ['stored', 'duplicates'];
@@ -20,6 +23,7 @@ export class Figure {
   marks = [];
   nodes = [];
   lanes = new Map();
+  laneHeight = 0;
   view = views.near;
   cursor = null;
 
@@ -61,6 +65,7 @@ export class Figure {
   }
 
   lane(name) {
+    const { laneHeight } = this;
     const t = this.track(laneHeight);
     const button = h('button', { type: 'button', click: () => this.inspect(name, button) }, name);
     const role = h('small'), state = h('b'), place = h('small');
@@ -72,6 +77,11 @@ export class Figure {
   // show draws the newest state; where a new second has begun, it moves on by a bar.
   show(samples, nodes, marks) {
     Object.assign(this, { samples, nodes, marks });
+    const laneHeight = laneHeightFor(nodes.length);
+    for (const name of this.lanes.keys()) {
+      if (laneHeight !== this.laneHeight || !nodes.some((n) => n.name === name)) this.lanes.delete(name);
+    }
+    this.laneHeight = laneHeight;
     for (const node of nodes) {
       if (!this.lanes.has(node.name)) this.lanes.set(node.name, this.lane(node.name));
     }
@@ -144,6 +154,7 @@ export class Figure {
   x(key) { return (key - this.origin) * this.pitch; }
 
   drawLane(lane, node, moments, most) {
+    const { laneHeight } = this;
     const reach = node.level ? Infinity : node.applied_index;
     const wide = Math.max(1, this.pitch * 0.62);
     for (const m of moments) {

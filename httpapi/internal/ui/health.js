@@ -3,6 +3,7 @@
 import { linkTo } from './address.js';
 import { $, h, put, s, set, update } from './dom.js';
 import { age, whole } from './format.js';
+import { isOptional, presentNodes } from './members.js';
 import { may } from './session.js';
 
 let latest = null;
@@ -32,7 +33,7 @@ function describeBackup(backup) {
 // showLost shows that the node of this page doesn't respond.
 export function showLost() {
   const name = latest?.node ?? 'The node';
-  const nodes = latest?.cluster.nodes ?? [];
+  const nodes = latest ? presentNodes(latest) : [];
   for (const n of nodes) n.level &&= n.name !== name;
   const others = nodes.filter((n) => n.name !== name);
   const next = others.find(isReachable);
@@ -57,7 +58,9 @@ function isReachable(node) {
 }
 
 function show({ tone, text, advice }) {
-  const { nodes = [], leader } = latest?.cluster ?? {};
+  const leader = latest?.cluster.leader;
+  // The dots show the majority, and a dozen of them wouldn't fit.
+  const nodes = latest?.cluster.nodes.filter((n) => !isOptional(n)) ?? [];
   set($('health'), 'data-tone', tone);
   update($('verdict'), withLeader(text, leader));
   update($('advice'), advice);

@@ -28,6 +28,9 @@ The node hands over its leadership, loses its vote, and stops. Its data
 directory can't be used again. The command fails if the remaining voters would
 have no majority. To stop a node temporarily, stop its process instead.
 
+With the setting max-voters, just stop the node: its vote moves, and the cluster
+forgets it after forget-after. Use --force if an erasure can't wait that long.
+
 On a terminal, you must enter the node's name to confirm.`,
 		Example: `  oncelog leave --targets http://127.0.0.1:8083
   oncelog leave n4

@@ -70,11 +70,11 @@ func (c *Cluster) makeChanges(ctx context.Context, answers map[uuid.UUID]Status)
 		c.released.Store(nil)
 		return
 	}
-	// Nodes that stop together have only seconds, so one round moves many votes, for as long as its responses are fresh.
+	// Nodes that stop together have only seconds. So with max-voters, a round makes changes while its responses are fresh.
 	for begun := time.Now(); time.Since(begun) < statusTimeout; {
 		var at uint64
 		v.servers, at = c.Configuration()
-		if !c.makeChange(ctx, v, at) {
+		if !c.makeChange(ctx, v, at) || v.maxVoters == 0 {
 			break
 		}
 	}

@@ -245,6 +245,10 @@ minio: $(MINIO) ## the bucket's tests against a real MinIO on loopback, with the
 minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, connections break and the bucket is down; on Linux
 	ONCELOG_MINIO=$(abspath $(MINIO)) go test ./node/place/s3 -run '^$$' -bench LargeStore -benchtime 1x -v -timeout 0
 
+.PHONY: autoscale
+autoscale: ## three containers become nine and then three again under load, and all are replaced; it needs Docker
+	ONCELOG_AUTOSCALE=1 $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/deploy -run '^TestAutoscaledPods$$' -count=1 -v
+
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
 	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/e2e/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0

@@ -21,7 +21,7 @@ import (
 // error. One of them returns with another address, and one without its volume. A node that waits
 // for the others must pass its liveness probe, or Kubernetes would keep restarting it.
 func TestKubernetesInContainers(t *testing.T) {
-	k := newKubernetes(t)
+	k := newKubernetes(t, "kubernetes.yaml")
 	t.Parallel() // only now that it has its image and its subnet
 	k.start(0)
 	k.await(0, k.container.StartupProbe)

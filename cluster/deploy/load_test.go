@@ -16,10 +16,12 @@ import (
 type load struct {
 	p     *project
 	meter loadgen.Meter
+	// gone is how many of the first targets no longer run when the load ends.
+	gone int
 }
 
 // publishDuring publishes to all nodes while during runs. Then it requires that no request failed,
-// and that every node has everything that was acknowledged exactly once.
+// and that every remaining node has everything that was acknowledged exactly once.
 func (p *project) publishDuring(during func(*load)) {
 	p.t.Helper()
 	log, err := loadgen.Connect(p.targets, 16, p.identity...)
@@ -53,7 +55,7 @@ func (p *project) publishDuring(during func(*load)) {
 	p.t.Logf("%+v", report)
 	require.Zero(p.t, report.Unacked)
 	require.Empty(p.t, report.Errors, "no client sees an error")
-	verdict, err := publishing.Verify(p.t.Context(), log.Nodes, baseline, report)
+	verdict, err := publishing.Verify(p.t.Context(), log.Nodes[l.gone:], baseline, report)
 	require.NoError(p.t, err)
 	require.True(p.t, verdict.OK, "%+v", verdict)
 }

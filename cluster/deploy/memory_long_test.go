@@ -34,7 +34,10 @@ func TestFullCachesFitIntoThePods(t *testing.T) {
 	const recentKeys, rowCache = 22, 128
 	// Rows and balances have a cache each, and rows and young keys a filter each.
 	caches := 2*rowCache + 2*defaultOf(t, "filter-mib") + recentKeys
-	for file, appliesEvents := range map[string]bool{"kubernetes.yaml": true, "kubernetes-restore.yaml": true, "kubernetes-backup.yaml": false} {
+	for file, appliesEvents := range map[string]bool{
+		"kubernetes.yaml": true, "kubernetes-restore.yaml": true, "kubernetes-backup.yaml": false,
+		"kubernetes-autoscaled.yaml": true, "kubernetes-autoscaled-restore.yaml": true,
+	} {
 		c := readPod(t, file).Containers[0]
 		needed := 0
 		for _, variable := range c.Env {

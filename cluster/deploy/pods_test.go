@@ -25,7 +25,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// kubernetes uses Docker to do what Kubernetes does with the pods of kubernetes.yaml.
+// kubernetes uses Docker to do what Kubernetes does with the pods of a manifest.
 type kubernetes struct {
 	*project
 	pod       podSpec
@@ -34,13 +34,15 @@ type kubernetes struct {
 	// pod's address.
 	subnet    string
 	addresses []int
+	// bucket has the flags of "docker run" that stand for the Secret oncelog-bucket, if there is one.
+	bucket []string
 }
 
 // podSpec and container have the fields of the Kubernetes types that affect a container.
 type podSpec struct {
 	TerminationGracePeriodSeconds int
 	SecurityContext               struct{ RunAsUser, RunAsGroup, FSGroup int }
-	Containers                    []container
+	InitContainers, Containers    []container
 }
 
 type container struct {
@@ -64,11 +66,11 @@ type container struct {
 
 type probe struct{ HTTPGet struct{ Path, Scheme string } }
 
-// newKubernetes reads kubernetes.yaml, builds the image and creates a network.
-func newKubernetes(t *testing.T) *kubernetes {
+// newKubernetes reads a manifest, builds the image and creates a network.
+func newKubernetes(t *testing.T, file string) *kubernetes {
 	t.Helper()
 	k := &kubernetes{project: newProject(t), addresses: []int{10, 11, 12}}
-	k.pod = readPod(t, "kubernetes.yaml")
+	k.pod = readPod(t, file)
 	k.container = k.pod.Containers[0]
 
 	k.run("./containers", "image")
@@ -82,13 +84,13 @@ func newKubernetes(t *testing.T) *kubernetes {
 	return k
 }
 
-// readPod returns the pod of a file's last object, which is a StatefulSet, a Job or a CronJob.
+// readPod returns the pod of a file's last object, which is a Pod or has a template for pods.
 func readPod(t *testing.T, file string) podSpec {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var document map[string]any
-	require.NoError(t, yaml.Unmarshal(text[bytes.LastIndex(text, []byte("\n---\n")):], &document))
+	require.NoError(t, yaml.Unmarshal(text[max(0, bytes.LastIndex(text, []byte("\n---\n"))):], &document))
 	// The fields' names have capital letters. Without tags, only JSON matches them.
 	asJSON, err := json.Marshal(document["spec"])
 	require.NoError(t, err)
@@ -98,6 +100,9 @@ func readPod(t *testing.T, file string) podSpec {
 		JobTemplate *struct{ Spec workload }
 	}
 	require.NoError(t, json.Unmarshal(asJSON, &spec))
+	if document["kind"] == "Pod" {
+		require.NoError(t, json.Unmarshal(asJSON, &spec.Template.Spec))
+	}
 	if spec.JobTemplate != nil {
 		spec.workload = spec.JobTemplate.Spec
 	}
@@ -110,13 +115,19 @@ func (k *kubernetes) podName(pod int) string { return fmt.Sprintf("%s-oncelog-%d
 // start starts a new container for a pod, with the pod's existing volumes or new ones.
 func (k *kubernetes) start(pod int) {
 	k.t.Helper()
+	k.startAs(k.pod, pod)
+}
+
+// startAs is like start, for a pod of another manifest.
+func (k *kubernetes) startAs(spec podSpec, pod int) {
+	k.t.Helper()
 	name, address := k.podName(pod), k.subnet+strconv.Itoa(k.addresses[pod])
 	k.run(slices.Concat([]string{
 		"docker", "run", "--detach", "--name", name, "--hostname", strings.TrimPrefix(name, k.name+"-"),
 		"--ip", address, "--network-alias", "oncelog-nodes", "--network-alias", fmt.Sprintf("oncelog-%d.oncelog-nodes", pod),
 		"--publish", strings.TrimPrefix(k.targets[pod], "https://") + ":8080",
-		"--stop-timeout", strconv.Itoa(k.pod.TerminationGracePeriodSeconds),
-	}, k.runArguments(k.pod, pod, address), k.container.Args)...)
+		"--stop-timeout", strconv.Itoa(spec.TerminationGracePeriodSeconds),
+	}, k.runArguments(spec, pod, address), spec.Containers[0].Args)...)
 }
 
 // job returns a command that runs a job's pod with some arguments. Its volume "data" is the first node's.
@@ -152,7 +163,10 @@ func (k *kubernetes) runArguments(spec podSpec, pod int, address string) []strin
 		}
 		args = append(args, "--volume", volume+":"+mount.MountPath+":nocopy,"+mode)
 	}
-	known := map[string]string{"metadata.name": "oncelog-" + strconv.Itoa(pod), "metadata.namespace": "default", "status.podIP": address}
+	known := map[string]string{
+		"metadata.name": "oncelog-" + strconv.Itoa(pod), "metadata.namespace": "default", "status.podIP": address,
+		"metadata.labels['topology.kubernetes.io/zone']": zoneOf(pod),
+	}
 	values := make(map[string]string)
 	for _, e := range c.Env {
 		values[e.Name] = reference.ReplaceAllStringFunc(e.Value, func(r string) string { return values[r[2:len(r)-1]] })
@@ -162,8 +176,11 @@ func (k *kubernetes) runArguments(spec podSpec, pod int, address string) []strin
 		}
 		args = append(args, "--env", e.Name+"="+values[e.Name])
 	}
-	return append(args, k.name)
+	return slices.Concat(args, k.bucket, []string{k.name})
 }
+
+// zoneOf spreads the pods over three zones. One has no name, as before Kubernetes 1.35.
+func zoneOf(pod int) string { return []string{"", "b", "c"}[pod%3] }
 
 // reference matches a reference to another variable in a variable's value.
 var reference = regexp.MustCompile(`\$\(\w+\)`)
@@ -190,7 +207,7 @@ func (k *kubernetes) makeVolume(name string) {
 		add(tar.Header{Typeflag: tar.TypeReg, Name: "..1/cluster.secret", Mode: 0o440, Gid: group}, k.secrets[0].Text())
 		add(tar.Header{Typeflag: tar.TypeSymlink, Name: "..data", Linkname: "..1"}, "")
 		add(tar.Header{Typeflag: tar.TypeSymlink, Name: "cluster.secret", Linkname: "..data/cluster.secret"}, "")
-	} else {
+	} else if name != k.volumeName("bucket", 0) {
 		add(tar.Header{Typeflag: tar.TypeDir, Name: "lost+found/", Mode: 0o700}, "")
 	}
 	require.NoError(k.t, archive.Close())
@@ -204,10 +221,10 @@ func (k *kubernetes) makeVolume(name string) {
 	k.run("docker", "rm", "--volumes", writer)
 }
 
-// volumeName returns the name of a pod's volume. All pods share the volume with the secret.
+// volumeName returns the name of a pod's volume. All pods share the secret and the bucket.
 func (k *kubernetes) volumeName(volume string, pod int) string {
-	if volume == "secret" {
-		return k.name + "-secret"
+	if volume == "secret" || volume == "bucket" {
+		return k.name + "-" + volume
 	}
 	return k.podName(pod) + "-" + volume
 }

@@ -17,6 +17,7 @@ import (
 
 // versionedFiles are the files that have the last release's version, apart from the changelog.
 var versionedFiles = []string{
+	"cluster/deploy/kubernetes-autoscaled-restore.yaml", "cluster/deploy/kubernetes-autoscaled.yaml",
 	"cluster/deploy/kubernetes-backup.yaml", "cluster/deploy/kubernetes-restore.yaml", "cluster/deploy/kubernetes.yaml",
 	"cluster/deploy/monitoring/metrics.txt", "cmd/oncelog/internal/command/version/version.go", "httpapi/openapi.json",
 	"httpapi/python/oncelog/_version.py", "httpapi/python/pyproject.toml", "httpapi/typescript/dist/cjs/version.js",

@@ -49,7 +49,7 @@ func newProject(t *testing.T) *project {
 	p := &project{t: t, name: fmt.Sprintf("oncelog-test-%08x", rand.Uint32()), secrets: security.Secrets{security.New()}}
 	p.identity = []client.Option{client.WithAuthority(p.secrets.APIAuthorities()), client.WithToken(p.secrets[0].RootToken())}
 	p.env = append(os.Environ(), "COMPOSE_PROJECT_NAME="+p.name, "ONCELOG_IMAGE="+p.name, "ONCELOG_CLUSTER_SECRET="+p.secrets[0].Text())
-	for i, port := range freePorts(t) {
+	for i, port := range freePorts(t, len(nodes)) {
 		p.env = append(p.env, fmt.Sprintf("N%d_PORT=%d", i+1, port))
 		p.targets = append(p.targets, fmt.Sprintf("https://127.0.0.1:%d", port))
 	}
@@ -60,12 +60,12 @@ func newProject(t *testing.T) *project {
 // triedPorts keeps two projects from getting the same port.
 var triedPorts sync.Map
 
-// freePorts returns a free port for each node. Clients and the nodes of package cluster use higher
+// freePorts returns n free ports. Clients and the nodes of package cluster use higher
 // ports, so they don't take these before the containers do.
-func freePorts(t *testing.T) (ports []int) {
+func freePorts(t *testing.T, n int) (ports []int) {
 	t.Helper()
 	const first, count = 10_000, 2_000
-	for len(ports) < len(nodes) {
+	for len(ports) < n {
 		port := first + rand.IntN(count)
 		if _, isTaken := triedPorts.LoadOrStore(port, true); isTaken {
 			continue

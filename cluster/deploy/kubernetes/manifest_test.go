@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -21,7 +22,7 @@ import (
 	"k8s.io/pod-security-admission/policy"
 )
 
-// manifest has the objects of the files kubernetes*.yaml, in order.
+// manifest has the objects of kubernetes.yaml, and of its backup and restore, in order.
 type manifest struct {
 	nodes, clients corev1.Service
 	budget         policyv1.PodDisruptionBudget
@@ -45,7 +46,8 @@ func read(t *testing.T) *manifest {
 func decode(t *testing.T, file string, objects ...runtime.Object) {
 	t.Helper()
 	types := runtime.NewScheme()
-	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, batchv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme)
+	groups := runtime.NewSchemeBuilder(
+		appsv1.AddToScheme, autoscalingv2.AddToScheme, batchv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme)
 	require.NoError(t, groups.AddToScheme(types))
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, types, types, json.SerializerOptions{Yaml: true, Strict: true})
 	text, err := os.ReadFile(file)
@@ -65,7 +67,11 @@ func TestPodsAreRestricted(t *testing.T) {
 	checks, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
 	require.NoError(t, err)
 	level := api.LevelVersion{Level: api.LevelRestricted, Version: api.LatestVersion()}
-	for _, pod := range []*corev1.PodTemplateSpec{&m.set.Spec.Template, &m.nightly.Spec.JobTemplate.Spec.Template, &m.restore.Spec.Template} {
+	a := readAutoscaled(t)
+	for _, pod := range []*corev1.PodTemplateSpec{
+		&m.set.Spec.Template, &m.nightly.Spec.JobTemplate.Spec.Template, &m.restore.Spec.Template,
+		&a.deployment.Spec.Template, {ObjectMeta: a.restore.ObjectMeta, Spec: a.restore.Spec},
+	} {
 		result := policy.AggregateCheckResults(checks.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec))
 		require.True(t, result.Allowed, result.ForbiddenDetail())
 	}

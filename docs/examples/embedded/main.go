@@ -1,10 +1,9 @@
-// Embedded is a shop whose three replicas each contain a node. Each replica takes and shows orders, and they share
-// the work of confirming them by mail.
+// Embedded is a shop whose replicas each contain a node. Each replica takes and shows orders, and they share
+// the work of confirming them by mail. It starts with three replicas, and then follows any that come and go.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"log/slog"
 	"net"
@@ -31,15 +30,15 @@ func main() {
 
 // run runs one replica until it gets a signal.
 func run(s shop) error {
-	config := node.Config{Logger: s.log}
+	config := node.Config{BootstrapExpect: 3, MaxVoters: 5, Logger: s.log}
 	flag.StringVar(&config.Name, "name", "n1", "name of this replica")
 	flag.StringVar(&config.DataDir, "dir", "shop/n1", "directory for its data")
 	flag.StringVar(&config.RaftAddr, "raft", "127.0.0.1:7101", "its Raft address")
 	flag.StringVar(&config.GossipAddr, "gossip", "127.0.0.1:7201", "its gossip address")
 	flag.StringVar(&config.HTTPAddr, "api", "", "address for oncelog's own API and web page; none by default")
 	flag.StringVar(&config.Security.SecretFile, "secret-file", "", "the cluster's secret, for replicas on several machines")
-	flag.IntVar(&config.BootstrapExpect, "bootstrap-expect", 3, "replicas that form a new cluster; 0 to join an existing one")
-	join := flag.String("join", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203", "all gossip addresses")
+	flag.StringVar(&config.FailureZone, "zone", "", "its zone, for replicas in several zones")
+	join := flag.String("join", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203", "gossip addresses of the replicas")
 	addr := flag.String("http", "127.0.0.1:8101", "the shop's own address")
 	flag.Parse()
 	config.Join = strings.Split(*join, ",")
@@ -52,22 +51,5 @@ func run(s shop) error {
 	if err != nil {
 		return err
 	}
-	return node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error {
-		return serveOrRetire(ctx, n, config.Name, func(ctx context.Context) error { return s.serve(ctx, n, l) })
-	})
-}
-
-// serveOrRetire calls service. After a SIGUSR1, it lets service finish its work, and removes the replica from its cluster.
-func serveOrRetire(ctx context.Context, n *node.Node, name string, service func(context.Context) error) error {
-	working, stop := signal.NotifyContext(ctx, syscall.SIGUSR1)
-	defer stop()
-	err := service(working)
-	if isRetiring := working.Err() != nil && ctx.Err() == nil; !isRetiring {
-		return err
-	}
-	if err != nil && !errors.Is(err, context.Canceled) {
-		return err
-	}
-	_, err = n.Leave(ctx, name, false)
-	return err
+	return node.Serve(ctx, config, func(ctx context.Context, n *node.Node) error { return s.serve(ctx, n, l) })
 }

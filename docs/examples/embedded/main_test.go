@@ -115,7 +115,6 @@ func (r *replicas) flagsOf(i int) []string {
 	known := r.plan[:3]
 	if i >= 3 {
 		known = r.plan
-		flags = append(flags, "-bootstrap-expect", "0")
 	}
 	var join []string
 	for _, other := range known {
@@ -146,16 +145,11 @@ func (r *replicas) start(numbers ...int) {
 	}
 }
 
+// stop sends SIGTERM to some replicas, and requires that each exits with 0.
 func (r *replicas) stop(numbers ...int) {
 	r.t.Helper()
-	r.end(syscall.SIGTERM, numbers...)
-}
-
-// end sends a signal to some replicas, and requires that each exits with 0.
-func (r *replicas) end(s os.Signal, numbers ...int) {
-	r.t.Helper()
 	for _, i := range numbers {
-		require.NoError(r.t, r.processes[i].Process.Signal(s))
+		require.NoError(r.t, r.processes[i].Process.Signal(syscall.SIGTERM))
 	}
 	for _, i := range numbers {
 		require.NoError(r.t, r.processes[i].Wait())
@@ -316,11 +310,11 @@ func TestTheShopTakesOrdersThroughEverydayOperations(t *testing.T) {
 	r.awaitMails("overtaken0", 2) // The guide warns of this.
 
 	r.start(3, 4, 5)
-	awaitVoters(6)
+	awaitVoters(5)
 	var duringMove []string
 	for old := range 3 {
 		duringMove = append(duringMove, orderEverywhere(fmt.Sprint("move", old, "-"))...)
-		r.end(syscall.SIGUSR1, old)
+		r.stop(old)
 	}
 	awaitVoters(3)
 	r.stop(3)

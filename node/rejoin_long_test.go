@@ -92,3 +92,26 @@ func TestANodeThatHasStartedOverNeverFoundsACluster(t *testing.T) {
 		f.network.Heal()
 	})
 }
+
+func TestANodeThatIsForgottenBeforeItHasCaughtUpRejoins(t *testing.T) {
+	inFleet(t, 3, forgetsSoon, func(t *testing.T, f *fleet) {
+		_, err := f.all[0].publish(t.Context(), bulky(0, 100))
+		require.NoError(t, err)
+		leader := f.leader()
+		f.network.Throttle(leader.c.Name, "n4", 20<<10)
+		slow := f.start()
+		f.awaitMembers(4)
+		f.crash(slow)
+		require.NotEmpty(t, slow.dir.Identity().Cluster())
+		require.Zero(t, slow.dir.Identity().MemberAt)
+		id := slow.ID()
+		f.awaitMembers(3)
+
+		f.network.Heal()
+		slow.restart()
+		require.ErrorIs(t, slow.Run(t.Context()), ErrForgotten)
+		slow.restart()
+		require.NotEqual(t, id, slow.ID())
+		awaitReady(t, slow.Node)
+	})
+}

@@ -131,17 +131,30 @@ func (c *Cluster) gather(ctx context.Context, leads bool, answers map[uuid.UUID]
 	for id, since := range c.caughtUp {
 		v.stable[id] = time.Since(since) >= cmp.Or(c.StableTime, stableTime)
 	}
-	own := c.Dir.Identity().ClusterID
 	for _, g := range v.nonMembers() {
 		id, _ := uuid.Parse(g.ID)
-		// A node that was removed while it caught up never saw itself as a member, and still claims to
-		// be new. With max-voters, it was probably forgotten, and is welcome again.
-		_, removed := c.Group.FSM.Departed(func(s raft.Server) bool { return string(s.ID) == g.ID })
-		if status, answered := answers[id]; answered && status.isNew(own) && (!removed || status.Placement.MaxVoters > 0) {
+		if status, answered := answers[id]; leads && answered && c.mayAdd(id, status) {
 			v.joining = append(v.joining, g)
 		}
 	}
 	return v
+}
+
+// mayAdd reports whether a node that isn't a member can become one. Only Run may call it.
+func (c *Cluster) mayAdd(id uuid.UUID, status Status) bool {
+	if !status.isNew(c.Dir.Identity().ClusterID) {
+		return false
+	}
+	// A node that was removed while it caught up never saw itself as a member, and still claims to be new.
+	if !c.hasDeparted(id) {
+		return true
+	}
+	// Under the same id, its batches could be applied twice, unless it has never heard from the cluster.
+	if status.Cluster == uuid.Nil {
+		return status.Placement.MaxVoters > 0
+	}
+	c.turnAway(id)
+	return false
 }
 
 // check is this node's state when it checks which nodes have caught up.

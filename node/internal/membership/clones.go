@@ -57,13 +57,10 @@ type Claim struct {
 func (c Claim) outranks(other Claim) bool {
 	return cmp.Or(
 		c.Last.Compare(other.Last),
-		cmp.Compare(rank[c.Home], rank[other.Home]),
+		trueFirst(other.Home, c.Home),
 		cmp.Compare(c.Process.String(), other.Process.String()), // so that exactly one of the two wins
 	) > 0
 }
-
-// rank orders true after false.
-var rank = map[bool]int{true: 1}
 
 func (t *Twin) claim() (Claim, error) {
 	last, err := t.Group.Log.LastEntry()

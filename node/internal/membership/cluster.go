@@ -71,9 +71,9 @@ type Cluster struct {
 	lastCheck check
 	// peers is the result of the last call of hear. Only Run uses it.
 	peers map[raft.ServerID]peer
-	// absent and released are for the status. Run replaces their values, and never modifies them.
-	absent   atomic.Pointer[map[uuid.UUID]Absence]
-	released atomic.Pointer[[]uuid.UUID]
+	// These are for the status. Run replaces their values, and never modifies them.
+	absent               atomic.Pointer[map[uuid.UUID]Absence]
+	released, turnedAway atomic.Pointer[[]uuid.UUID]
 	// wasReady is set once CheckVote has accepted this node's role. isLeaving is set by ExpectRemoval.
 	wasReady, isLeaving atomic.Bool
 	// suspectedAt is when watchLog first suspected a loss, or zero. Only Ask uses it.

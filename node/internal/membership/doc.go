@@ -27,7 +27,7 @@
 //   - No membership change leaves the voters without a live majority.
 //   - A dead voter remains in the configuration until another node has replaced it or someone removes it. With
 //     max-voters, it can lose its vote first, and only then be forgotten.
-//   - A node that knows that it was a member never comes back under the same id after its removal.
+//   - A removed node never comes back under its old id, unless it had never heard from the cluster.
 //
 // Gossip reports which nodes exist. It may be wrong or late, so this package asks the nodes
 // themselves before important decisions. Other packages commit configurations (consensus), store a

@@ -101,12 +101,13 @@ func (c *Cluster) storeMovable(servers []raft.Server) {
 // Tell adds to this node's status what the others need to move votes and to forget members.
 func (c *Cluster) Tell(s *Status) {
 	s.Placement, s.Voters = c.Placement, c.Group.Voters()
-	// A node that was told to leave before it knew that it was a member must not be added again.
-	s.Joined = s.Joined || c.isLeaving.Load()
 	if absent := c.absent.Load(); absent != nil {
 		s.Absent = *absent
 	}
 	if released := c.released.Load(); released != nil {
 		s.Released = *released
+	}
+	if turnedAway := c.turnedAway.Load(); turnedAway != nil {
+		s.TurnedAway = *turnedAway
 	}
 }

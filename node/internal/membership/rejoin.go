@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/consensus"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/rpc"
@@ -40,6 +42,31 @@ var (
 
 // ExpectRemoval records that someone is removing this running node on purpose, so that it won't rejoin.
 func (c *Cluster) ExpectRemoval() { c.isLeaving.Store(true) }
+
+// hasDeparted reports whether a node is among the last ones that were removed.
+func (c *Cluster) hasDeparted(id uuid.UUID) bool {
+	_, removed := c.Group.FSM.Departed(func(s raft.Server) bool { return serverID(s) == id })
+	return removed
+}
+
+// turnAway lists a node in this node's status, because it doesn't know that it was a member. Only Run may call it.
+func (c *Cluster) turnAway(id uuid.UUID) {
+	ids := []uuid.UUID{id}
+	if before := c.turnedAway.Load(); before != nil {
+		ids = slices.DeleteFunc(union(*before, ids), func(id uuid.UUID) bool { return !c.hasDeparted(id) })
+	}
+	c.turnedAway.Store(&ids)
+}
+
+// isTurnedAway reports whether a node of its cluster says that a node was removed before it had caught up.
+func isTurnedAway(own datadir.Identity, answers map[uuid.UUID]Status) bool {
+	for _, s := range answers {
+		if s.Cluster == own.ClusterID && slices.Contains(s.TurnedAway, own.NodeID) {
+			return true
+		}
+	}
+	return false
+}
 
 // RejoinRequest describes the log of a node that wants to start over.
 type RejoinRequest struct {

@@ -47,10 +47,11 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 // to another log now. If the node may rejoin instead, the error is an [ErrForgotten].
 func (c *Cluster) leaveIfRemoved(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
 	own := c.Dir.Identity()
-	if wasRemoved(own, c.Group.Store.Applied().Term, answers) {
-		if c.MayRejoin && !c.isLeaving.Load() {
-			return false, errForgottenWhileRunning // the directory stays as it is, for the next start
-		}
+	isRemoved := wasRemoved(own, c.Group.Store.Applied().Term, answers)
+	if c.MayRejoin && !c.isLeaving.Load() && (isRemoved || isTurnedAway(own, answers)) {
+		return false, errForgottenWhileRunning // the directory stays as it is, for the next start
+	}
+	if isRemoved {
 		return true, c.Dir.Leave(uuid.Nil)
 	}
 	// Leaving is final, so a recovery elsewhere must not stop the nodes of a log that still works.

@@ -124,6 +124,8 @@ type Status struct {
 	Absent map[uuid.UUID]Absence `json:"absent,omitempty"`
 	// Released lists the stopping members that may exit, if the node leads.
 	Released []uuid.UUID `json:"released,omitempty"`
+	// TurnedAway lists nodes that want to join, but were removed before they knew that they were members.
+	TurnedAway []uuid.UUID `json:"turned_away,omitempty"`
 	// These two would belong in Vitals, which must stay comparable.
 	Rejections  []oncelog.Rejection `json:"rejections,omitempty"`
 	SlowQueries []oncelog.SlowQuery `json:"slow_queries,omitempty"`

@@ -112,33 +112,49 @@ func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(
 // simulatedClusters counts the clusters on simulated networks.
 var simulatedClusters atomic.Uint32
 
-// simulatedAddresses gives each cluster its own IP address, and its API ports that no real node uses. A client on the
-// wrong network then fails, instead of reaching another cluster.
-func simulatedAddresses(nodes int) []Addresses {
+// simulatedIP gives each cluster its own IP address. A client on the wrong network then fails, instead of reaching
+// another cluster.
+func simulatedIP() string {
 	number := simulatedClusters.Add(1)
-	at := func(port int) string { return fmt.Sprintf("127.%d.%d.1:%d", byte(number>>8), byte(number), port) }
-	addrs := make([]Addresses, nodes)
-	for i := range addrs {
-		addrs[i] = Addresses{HTTP: at(291 + i), Raft: at(7000 + i), Gossip: at(7946 + i)}
-	}
-	return addrs
+	return fmt.Sprintf("127.%d.%d.1", byte(number>>8), byte(number))
 }
 
-// addresses assigns the ports of all nodes. The error names every port that can't be used.
-func (o Options) addresses() ([]Addresses, error) {
+// seat decides a node's name and ports. Both numbers count from 0.
+type seat struct {
+	// index is the node's place in the sequence of names, Raft ports and gossip ports.
+	index int
+	// api is its place in the sequence of HTTP ports, which new nodes take over from retired ones.
+	api int
+}
+
+// seatsOf returns the seats of a new cluster.
+func seatsOf(nodes int) []seat {
+	seats := make([]seat, nodes)
+	for i := range seats {
+		seats[i] = seat{index: i, api: i}
+	}
+	return seats
+}
+
+// addresses assigns the ports of nodes. The error names every port that can't be used.
+func (o Options) addresses(seats []seat) ([]Addresses, error) {
+	addrs := make([]Addresses, len(seats))
 	if o.hosts != nil {
-		return simulatedAddresses(o.all()), nil
+		for i, s := range seats {
+			at := func(first int) string { return net.JoinHostPort(o.ip, strconv.Itoa(first+s.index)) }
+			addrs[i] = Addresses{HTTP: at(291), Raft: at(7000), Gossip: at(7946)} // no real node has these HTTP ports
+		}
+		return addrs, nil
 	}
 	var held listeners
 	defer held.close()
-	addrs := make([]Addresses, o.all())
 	planned := make(map[int]string)
 	var errs []error
-	for i := range addrs {
+	for i, s := range seats {
 		// assign takes a node's port. first is n1's port, or 0 if each node gets a free port.
-		assign := func(what string, first int, addr *string) {
-			what = fmt.Sprintf("%s port of %s", what, nodeName(i))
-			port, err := first+i, error(nil)
+		assign := func(what string, first, offset int, addr *string) {
+			what = fmt.Sprintf("%s port of %s", what, nodeName(s.index))
+			port, err := first+offset, error(nil)
 			switch other := planned[port]; {
 			case first == 0:
 				port, err = held.takeFree(what)
@@ -153,11 +169,11 @@ func (o Options) addresses() ([]Addresses, error) {
 			errs = append(errs, err)
 			*addr = local(port)
 		}
-		assign("HTTP", o.HTTPPort, &addrs[i].HTTP)
-		assign("Raft", o.RaftPort, &addrs[i].Raft)
-		assign("gossip", o.GossipPort, &addrs[i].Gossip)
+		assign("HTTP", o.HTTPPort, s.api, &addrs[i].HTTP)
+		assign("Raft", o.RaftPort, s.index, &addrs[i].Raft)
+		assign("gossip", o.GossipPort, s.index, &addrs[i].Gossip)
 		if o.Pprof {
-			assign("profile", 0, &addrs[i].Pprof)
+			assign("profile", 0, 0, &addrs[i].Pprof)
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

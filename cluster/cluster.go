@@ -3,14 +3,15 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
@@ -21,34 +22,56 @@ const closeTimeout = 20 * time.Second
 
 // Cluster is a set of nodes on this machine that form one cluster.
 type Cluster struct {
-	nodes   []*Node
+	options Options
+	binary  string
+	start   func(launch.Spec) (*nodeRun, error)
 	timeout time.Duration
-	// proxies has each node's proxy, in the order of nodes. Without Options.Links, it's empty.
-	proxies []*faultnet.Proxy
+
+	// mu guards the fields below. A change replaces nodes, so callers can keep the old list.
+	mu      sync.Mutex
+	nodes   []*Node
+	retired []*Node
 }
 
 // newCluster prepares nodes without starting them. [Node.Start] calls start. If the nodes are
 // processes, binary is their program.
 func newCluster(o Options, binary string, start func(launch.Spec) (*nodeRun, error)) (*Cluster, error) {
+	o, err := o.complete()
+	if err != nil {
+		return nil, err
+	}
 	specs, err := o.specs(binary)
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{timeout: o.withDefaults().Timeout}
+	c := &Cluster{options: o, binary: binary, start: start, timeout: o.Timeout}
 	for _, s := range specs {
-		free.reserve(c, s.ListenAddrs())
-		n := newNode(s, start, o.OnFailure)
-		if err := n.connect(); err != nil {
+		n, err := c.prepare(s)
+		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 		c.nodes = append(c.nodes, n)
 	}
-	if o.Links {
-		if err := c.openLinks(); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
-	}
 	return c, nil
+}
+
+// prepare returns a node with its client and its proxy.
+func (c *Cluster) prepare(s launch.Spec) (*Node, error) {
+	free.reserve(c, s.ListenAddrs())
+	n := newNode(s, c.start, c.options.OnFailure)
+	if err := n.connect(); err != nil {
+		return nil, err
+	}
+	if !c.options.Links {
+		return n, nil
+	}
+	proxy, err := listenAsProxy(s)
+	if err != nil {
+		n.client.Close()
+		return nil, fmt.Errorf("link to %s: %w: %w", n.Name(), ErrPortInUse, err)
+	}
+	n.proxy = proxy
+	return n, nil
 }
 
 // StartInProcess starts nodes in this process and waits until they are ready. The nodes keep
@@ -81,7 +104,7 @@ func (c *Cluster) startOrClose(ctx context.Context) (*Cluster, error) {
 // Start starts the nodes that aren't running, in order, and waits until all are ready. It starts a
 // joiner only if [Node.Start] has started it before.
 func (c *Cluster) Start(ctx context.Context) error {
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		if n.spec.BootstrapExpect == 0 && !n.started() {
 			continue
 		}
@@ -95,7 +118,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 // Stop stops one node after another, so that a leader can hand over its leadership to a node that
 // is still running.
 func (c *Cluster) Stop(ctx context.Context) (err error) {
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		err = errors.Join(err, n.Stop(ctx))
 	}
 	return err
@@ -105,7 +128,7 @@ func (c *Cluster) Stop(ctx context.Context) (err error) {
 // a power failure, the kernel still writes its buffers to disk.
 func (c *Cluster) Kill() error {
 	var killing errgroup.Group
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		killing.Go(n.Kill)
 	}
 	return killing.Wait()
@@ -117,26 +140,29 @@ func (c *Cluster) Close() (err error) {
 	// Close the idle connections of http.DefaultClient, as httptest.Server.Close does. Otherwise,
 	// each node would wait for further requests on them.
 	http.DefaultClient.CloseIdleConnections()
-	for _, n := range c.nodes {
+	for _, n := range slices.Concat(c.Nodes(), c.Retired()) {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		err = errors.Join(err, n.Stop(ctx))
 		cancel()
 		n.client.Close()
 	}
-	for _, p := range c.proxies {
+	for _, p := range proxiesOf(slices.Concat(c.Nodes(), c.Retired())) {
 		err = errors.Join(err, p.Close())
 	}
-	c.proxies = nil
 	free.release(c)
 	return err
 }
 
-// Nodes returns all nodes, in the order of their names.
-func (c *Cluster) Nodes() []*Node { return c.nodes }
+// Nodes returns all nodes that aren't retired, in the order of their numbers.
+func (c *Cluster) Nodes() []*Node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes
+}
 
 // Node returns the node with the given name, or nil.
 func (c *Cluster) Node(name string) *Node {
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		if n.Name() == name {
 			return n
 		}
@@ -146,21 +172,21 @@ func (c *Cluster) Node(name string) *Node {
 
 // Alive returns the nodes that run and are not paused.
 func (c *Cluster) Alive() []*Node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return !n.Alive() })
+	return slices.DeleteFunc(slices.Clone(c.Nodes()), func(n *Node) bool { return !n.Alive() })
 }
 
 // Targets returns the URL of each node's API.
 func (c *Cluster) Targets() []string {
-	targets := make([]string, len(c.nodes))
-	for i, n := range c.nodes {
-		targets[i] = n.URL()
+	var targets []string
+	for _, n := range c.Nodes() {
+		targets = append(targets, n.URL())
 	}
 	return targets
 }
 
-// Client returns a client that uses all nodes. The caller must close it.
+// Client returns a client that uses all current nodes. The caller must close it.
 func (c *Cluster) Client(opts ...client.Option) (*client.Client, error) {
-	identity, err := c.nodes[0].spec.ClientOptions()
+	identity, err := c.Nodes()[0].spec.ClientOptions()
 	if err != nil {
 		return nil, err
 	}
@@ -169,18 +195,18 @@ func (c *Cluster) Client(opts ...client.Option) (*client.Client, error) {
 
 // Readers returns all nodes in the form that [loadgen.Load.Verify] needs.
 func (c *Cluster) Readers() []loadgen.Node {
-	readers := make([]loadgen.Node, len(c.nodes))
-	for i, n := range c.nodes {
-		readers[i] = loadgen.Node{Name: n.Name(), Reader: n.Client()}
+	var readers []loadgen.Node
+	for _, n := range c.Nodes() {
+		readers = append(readers, loadgen.Node{Name: n.Name(), Reader: n.Client()})
 	}
 	return readers
 }
 
 // String lists the nodes with their process ids.
 func (c *Cluster) String() string {
-	names := make([]string, len(c.nodes))
-	for i, n := range c.nodes {
-		names[i] = n.String()
+	var names []string
+	for _, n := range c.Nodes() {
+		names = append(names, n.String())
 	}
 	return strings.Join(names, ", ")
 }

@@ -13,7 +13,7 @@ const diagnosisLines = 5
 // cluster, and the end of its output.
 func (c *Cluster) Diagnose(ctx context.Context) string {
 	var b strings.Builder
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		fmt.Fprintf(&b, "%s, %s, %s\n", n, n.URL(), n.condition())
 		if n.Alive() {
 			readiness := "ready"

@@ -1,6 +1,7 @@
 // Package cluster runs several oncelog nodes on one machine, in this process or as separate
 // processes. It can wait for conditions, check what the nodes have stored, and break the
-// connections between them. In a Go test, use [github.com/oncelog/oncelog/cluster/clustertest], which
+// connections between them. It can also add and retire nodes, as an autoscaler does.
+// In a Go test, use [github.com/oncelog/oncelog/cluster/clustertest], which
 // needs less code.
 //
 // Guarantees:

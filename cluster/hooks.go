@@ -20,7 +20,7 @@ func (testHooks) Spec(n *Node) *launch.Spec { return &n.spec }
 func (testHooks) Reconnect(n *Node) error { return n.connect() }
 
 func (testHooks) Twin(n *Node) (*Node, error) {
-	addrs, err := Options{Nodes: 1}.addresses()
+	addrs, err := Options{}.addresses(seatsOf(1))
 	if err != nil {
 		return nil, err
 	}
@@ -54,10 +54,10 @@ func (testHooks) NewOn(hosts launch.Hosts, o Options) (*Cluster, error) {
 
 func (testHooks) SetTimeout(c *Cluster, d time.Duration) { c.timeout = d }
 
-func (testHooks) Proxies(c *Cluster) []*faultnet.Proxy { return c.proxies }
+func (testHooks) Proxies(c *Cluster) []*faultnet.Proxy { return proxiesOf(c.Nodes()) }
 
 func (testHooks) Links(c *Cluster, ids map[string]uuid.UUID) *Links {
-	return &Links{nodes: c.nodes, proxies: c.proxies, ids: ids}
+	return &Links{nodes: c.Nodes(), ids: ids}
 }
 
 func (testHooks) LinkedNodes(l *Links) []*Node { return l.nodes }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"time"
 
@@ -16,16 +15,14 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
-// openLinks puts a proxy in front of each node.
-func (c *Cluster) openLinks() error {
-	for _, n := range c.nodes {
-		p, err := listenAsProxy(n.spec)
-		if err != nil {
-			return fmt.Errorf("link to %s: %w: %w", n.Name(), ErrPortInUse, err)
+// proxiesOf returns the proxies in front of nodes. Without Options.Links, there are none.
+func proxiesOf(nodes []*Node) (proxies []*faultnet.Proxy) {
+	for _, n := range nodes {
+		if n.proxy != nil {
+			proxies = append(proxies, n.proxy)
 		}
-		c.proxies = append(c.proxies, p)
 	}
-	return nil
+	return proxies
 }
 
 // listenAsProxy starts a node's proxy. Its port was just checked with a listener, and a child process that
@@ -41,21 +38,20 @@ func listenAsProxy(s launch.Spec) (*faultnet.Proxy, error) {
 
 // Links are the connections between the nodes' Raft ports. Gossip doesn't use them.
 type Links struct {
-	nodes   []*Node
-	proxies []*faultnet.Proxy
-	ids     map[string]uuid.UUID
+	nodes []*Node
+	ids   map[string]uuid.UUID
 }
 
 // Links returns the links of a cluster created with [Options.Links]. It waits until the nodes know
-// each other's ids. If a node gets a new id, call Links again.
+// each other's ids. If a node gets a new id, or you add one, call Links again.
 func (c *Cluster) Links(ctx context.Context) (*Links, error) {
-	if len(c.proxies) == 0 {
+	if !c.options.Links {
 		return nil, errors.New("the cluster was made without Options.Links")
 	}
-	l := &Links{nodes: c.nodes, proxies: c.proxies}
+	l := &Links{nodes: c.Nodes()}
 	err := c.Await(ctx, "all nodes to know each other", func(ctx context.Context) error {
 		return c.eachAlive(func(n *Node) (err error) {
-			l.ids, err = n.identities(ctx, c.nodes)
+			l.ids, err = n.identities(ctx, l.nodes)
 			return err
 		})
 	})
@@ -88,11 +84,8 @@ func (n *Node) identities(ctx context.Context, nodes []*Node) (map[string]uuid.U
 
 // Between returns the link for the connections that the first node dials to the second.
 func (l *Links) Between(from, to *Node) *faultnet.Link {
-	return l.proxyOf(to).Link(l.ids[from.Name()])
+	return to.proxy.Link(l.ids[from.Name()])
 }
-
-// proxyOf returns the proxy in front of a node.
-func (l *Links) proxyOf(n *Node) *faultnet.Proxy { return l.proxies[slices.Index(l.nodes, n)] }
 
 // Cut cuts the links between two nodes.
 func (l *Links) Cut(a, b *Node) {
@@ -108,7 +101,7 @@ func (l *Links) Silence(from, to *Node) {
 
 // Isolate cuts all links between a node and the others, including nodes that join later.
 func (l *Links) Isolate(n *Node) {
-	l.proxyOf(n).CutNew(true)
+	n.proxy.CutNew(true)
 	for _, other := range l.nodes {
 		if other != n {
 			l.Cut(n, other)
@@ -128,7 +121,7 @@ func (l *Links) Delay(n *Node, d time.Duration) {
 
 // Heal removes the faults of all links.
 func (l *Links) Heal() {
-	for _, p := range l.proxies {
+	for _, p := range proxiesOf(l.nodes) {
 		p.CutNew(false)
 		for _, link := range p.Links() {
 			link.Heal()

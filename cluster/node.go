@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
@@ -28,6 +29,8 @@ type Node struct {
 	start  func(launch.Spec) (*nodeRun, error)
 	client *client.Client
 	report func(Failure)
+	// proxy is nil without Options.Links.
+	proxy *faultnet.Proxy
 
 	// turn is a lock that is held during a start, and taken before mu. A start can wait for the network, so
 	// a mutex would stop the time inside synctest.Test.
@@ -40,6 +43,8 @@ type Node struct {
 	// runs counts the runs, including the current one.
 	runs   int
 	paused bool
+	// join replaces the addresses in spec once the cluster has added or retired a node.
+	join []string
 }
 
 func newNode(s launch.Spec, start func(launch.Spec) (*nodeRun, error), report func(Failure)) *Node {
@@ -95,6 +100,9 @@ func (n *Node) Addresses() Addresses {
 	raft := cmp.Or(n.spec.RaftAdvertise, n.spec.RaftAddr)
 	return Addresses{HTTP: n.spec.HTTPAddr, Raft: raft, Gossip: n.spec.GossipAddr, Pprof: n.spec.Pprof}
 }
+
+// Zone returns the node's zone from [Options.Zones], or "".
+func (n *Node) Zone() string { return n.spec.FailureZone }
 
 // Dir returns the node's data directory.
 func (n *Node) Dir() string { return n.spec.DataDir }
@@ -196,7 +204,7 @@ func (n *Node) Start() error {
 	if n.running() {
 		return fmt.Errorf("%s: %w", n.spec.Name, ErrRunning)
 	}
-	run, err := n.start(n.spec)
+	run, err := n.start(n.nextSpec())
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.spec.Name, err)
 	}
@@ -207,6 +215,21 @@ func (n *Node) Start() error {
 	n.paused = false
 	go n.watch(n.current)
 	return nil
+}
+
+// nextSpec returns the settings for the node's next start.
+func (n *Node) nextSpec() launch.Spec {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.spec
+	if len(n.join) == 0 {
+		return s
+	}
+	s.Join = n.join
+	if s.BootstrapExpect == 1 {
+		s.BootstrapExpect = 0 // a node that founds a cluster alone can't have addresses to join
+	}
+	return s
 }
 
 func (n *Node) running() bool {

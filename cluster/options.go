@@ -24,11 +24,16 @@ type Options struct {
 	// Joiners is the number of additional nodes, whose names continue the sequence. A joiner joins
 	// the cluster when [Node.Start] first starts it.
 	Joiners int
+	// MaxVoters lets the votes move between the nodes, as in [node.Config]. Set it if you use [Cluster.Retire].
+	MaxVoters int
+	// Zones are the nodes' failure zones. n1 is in the first, n2 in the second, and so on, in a circle.
+	Zones []string
 	// Dir is the directory for the nodes' data and output: Dir/n1 and Dir/n1.log, and so on. It's
-	// created if it doesn't exist. The nodes use the data that is already there.
+	// created if it doesn't exist. The nodes use the data that is already there. If an earlier cluster has
+	// added or retired nodes there, the nodes that it ended with take the place of Nodes and Joiners.
 	Dir string
 	// HTTPPort, RaftPort and GossipPort are n1's ports on 127.0.0.1. Each further node uses the
-	// next port. With 0, each node gets a free port.
+	// next port, but an added node takes over the HTTP port of a retired one. With 0, each node gets a free port.
 	HTTPPort   int
 	RaftPort   int
 	GossipPort int
@@ -60,8 +65,9 @@ type Options struct {
 	// OnFailure, if set, is called when a node ends unexpectedly. It must not start or stop a node.
 	OnFailure func(Failure)
 
-	// hosts, if set, replaces the system's network.
+	// hosts, if set, replaces the system's network. ip is the nodes' address there.
 	hosts launch.Hosts
+	ip    string
 }
 
 // Failure describes a node that ended unexpectedly.
@@ -76,7 +82,7 @@ type Failure struct {
 var ErrOptions = errors.New("cluster: cannot be started")
 
 const (
-	// MaxNodes is the largest number of nodes in a cluster.
+	// MaxNodes is the largest number of nodes that a cluster can begin with.
 	MaxNodes       = node.MaxFounders
 	defaultTimeout = 30 * time.Second
 )
@@ -110,16 +116,16 @@ func (o Options) validate() error {
 // checkDirs returns an error if a node is running in one of the directories, or if their data
 // belongs to different clusters or other nodes. Without this check, the nodes would be started
 // anyway, and only their output would show what is wrong.
-func (o Options) checkDirs(dir string) error {
+func (o Options) checkDirs(seats []seat) error {
 	var first string
 	var cluster uuid.UUID
-	for i := range o.all() {
-		path := filepath.Join(dir, nodeName(i))
+	for _, s := range seats {
+		path := filepath.Join(o.Dir, nodeName(s.index))
 		name, id, err := datadir.Identify(path)
 		switch {
 		case err != nil:
 			return err
-		case name != "" && name != nodeName(i):
+		case name != "" && name != nodeName(s.index):
 			return fmt.Errorf("%w: %s belongs to node %q", node.ErrForeignDirectory, path, name)
 		case id == uuid.Nil:
 			continue
@@ -158,44 +164,53 @@ func moveBehindProxy(s *launch.Spec) error {
 	return nil
 }
 
-// specs validates the options and returns the configuration of each node.
-func (o Options) specs(binary string) ([]launch.Spec, error) {
+// complete validates the options, and returns them with their defaults.
+func (o Options) complete() (Options, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
-		return nil, err
+		return o, err
 	}
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
+		return o, fmt.Errorf("data directory: %w", err)
 	}
-	if err := o.checkDirs(dir); err != nil {
-		return nil, err
+	o.Dir = dir
+	if o.hosts != nil {
+		o.ip = simulatedIP()
 	}
-	addrs, err := o.addresses()
+	return o, nil
+}
+
+// specs returns the configuration of each node that a cluster begins with.
+func (o Options) specs(binary string) ([]launch.Spec, error) {
+	seats, err := readRoster(o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := createDir(dir); err != nil {
+	founders := len(seats)
+	if founders == 0 {
+		seats, founders = seatsOf(o.all()), o.Nodes
+	}
+	if err := o.checkDirs(seats); err != nil {
+		return nil, err
+	}
+	addrs, err := o.addresses(seats)
+	if err != nil {
+		return nil, err
+	}
+	if err := createDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	specs := make([]launch.Spec, o.all())
+	specs := make([]launch.Spec, len(seats))
 	for i, a := range addrs {
-		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Hosts: o.hosts, Config: node.Config{
-			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
-			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
-			Columns: o.Columns, DisableSlowHandover: !o.SlowHandover,
-		}}
-		s.DataDir = filepath.Join(dir, s.Name)
-		s.LogPath = s.DataDir + ".log"
-		if o.Links {
-			if err := moveBehindProxy(&s); err != nil {
-				return nil, err
-			}
+		s, err := o.spec(binary, seats[i].index, a)
+		if err != nil {
+			return nil, err
 		}
-		if i < o.Nodes {
-			s.BootstrapExpect = o.Nodes
+		if i < founders {
+			s.BootstrapExpect = min(founders, MaxNodes)
 		}
-		for j, other := range addrs[:o.Nodes] {
+		for j, other := range addrs[:founders] {
 			if j != i {
 				s.Join = append(s.Join, other.Gossip)
 			}
@@ -203,6 +218,25 @@ func (o Options) specs(binary string) ([]launch.Spec, error) {
 		specs[i] = s
 	}
 	return specs, nil
+}
+
+// spec returns a node's configuration, except for how it finds the others.
+func (o Options) spec(binary string, index int, a Addresses) (launch.Spec, error) {
+	s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Hosts: o.hosts, Config: node.Config{
+		Name: nodeName(index), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
+		RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
+		Columns: o.Columns, DisableSlowHandover: !o.SlowHandover, MaxVoters: o.MaxVoters,
+	}}
+	if len(o.Zones) > 0 {
+		s.FailureZone = o.Zones[index%len(o.Zones)]
+	}
+	s.DataDir = filepath.Join(o.Dir, s.Name)
+	s.LogPath = s.DataDir + ".log"
+	if !o.Links {
+		return s, nil
+	}
+	err := moveBehindProxy(&s)
+	return s, err
 }
 
 func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }

@@ -65,7 +65,7 @@ func (n *Node) CommandLine() string {
 	if n.spec.Binary == "" {
 		return ""
 	}
-	command := shellwords.Join(append([]string{n.spec.Binary}, n.spec.ServeArgs()...))
+	command := shellwords.Join(append([]string{n.spec.Binary}, n.nextSpec().ServeArgs()...))
 	if here, err := os.Getwd(); err == nil {
 		// The program, the configuration file and the files that it names may have paths relative
 		// to this directory.

@@ -106,7 +106,7 @@ func TestOptionsAreChecked(t *testing.T) {
 
 func TestFreePortsDiffer(t *testing.T) {
 	t.Parallel()
-	addrs, err := Options{Nodes: 7}.addresses()
+	addrs, err := Options{}.addresses(seatsOf(7))
 	require.NoError(t, err)
 	seen := make(map[string]bool)
 	for _, a := range addrs {

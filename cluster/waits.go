@@ -51,7 +51,7 @@ func (c *Cluster) gaveUp(ctx context.Context, what string, last error) error {
 // unexpectedly.
 func (c *Cluster) WaitReady(ctx context.Context) error {
 	return c.Await(ctx, "all nodes to be ready", func(ctx context.Context) error {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes() {
 			if err := n.Err(); err != nil {
 				return poll.Permanent(fmt.Errorf("%s has ended: %w", n, err))
 			}

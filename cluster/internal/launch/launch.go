@@ -76,6 +76,10 @@ func (s Spec) ServeArgs() []string {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(s.BootstrapExpect))
 	}
 	add("--join", strings.Join(s.Join, ","))
+	if s.MaxVoters > 0 {
+		add("--max-voters", strconv.Itoa(s.MaxVoters))
+	}
+	add("--failure-zone", s.FailureZone)
 	add("--raft-advertise", s.RaftAdvertise)
 	add("--raft-profile", string(s.RaftProfile))
 	add("--index", strings.Join(s.Index, ","))

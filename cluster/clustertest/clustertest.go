@@ -32,7 +32,8 @@ type Cluster struct {
 	nodes    *cluster.Cluster
 	network  network
 	front    front
-	isolated map[*Node]bool
+	// isolated and slow have the nodes with these faults.
+	isolated, slow map[*Node]bool
 	// clock is nil without [WithClock].
 	clock *node.TestClock
 	// services is nil without [WithService].
@@ -45,7 +46,7 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		t: t, ctx: context.WithoutCancel(t.Context()),
-		settings: newSettings(options), isolated: make(map[*Node]bool),
+		settings: newSettings(options), isolated: make(map[*Node]bool), slow: make(map[*Node]bool),
 	}
 	if c.settings.nodes < 1 || c.settings.nodes > cluster.MaxNodes {
 		t.Fatalf("clustertest: WithNodes(%d): must be 1 to %d", c.settings.nodes, cluster.MaxNodes)
@@ -53,8 +54,8 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	c.startClock()
 	o := cluster.Options{
 		Nodes: c.settings.nodes, Dir: t.TempDir(), Timeout: timeout, Configure: c.configure,
-		SlowHandover: c.settings.slowHandover,
-		OnFailure:    func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
+		SlowHandover: c.settings.slowHandover, MaxVoters: c.settings.maxVoters, Zones: c.settings.zones,
+		OnFailure: func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
 	}
 	if isInBubble() {
 		c.startInMemory(o)
@@ -74,8 +75,8 @@ func (c *Cluster) start(nodes *cluster.Cluster, listen listenFunc) {
 	c.must(nodes.Start(c.ctx))
 }
 
-// Client returns a new client for all nodes. It's closed when the test ends. Inside synctest.Test, an HTTP client
-// that you pass must connect with [Cluster.DialContext].
+// Client returns a new client for all current nodes. It's closed when the test ends. Inside synctest.Test, an
+// HTTP client that you pass must connect with [Cluster.DialContext].
 func (c *Cluster) Client(options ...client.Option) *client.Client {
 	c.t.Helper()
 	all, err := c.nodes.Client(options...)
@@ -92,7 +93,7 @@ func (c *Cluster) Client(options ...client.Option) *client.Client {
 // synctest.Test, that client needs [Cluster.DialContext] or [Cluster.HTTPClient].
 func (c *Cluster) URLs() []string { return c.nodes.Targets() }
 
-// Nodes returns all nodes, in the order of their names: n1, n2 and so on.
+// Nodes returns all nodes that aren't retired, in the order n1, n2 and so on.
 func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes.Nodes()) }
 
 // Leader waits until the majority has a leader, and returns it. That is never an isolated node, even if
@@ -101,7 +102,7 @@ func (c *Cluster) Leader() *Node {
 	c.t.Helper()
 	if !c.hasMajority() {
 		c.t.Fatalf("clustertest: there is no leader with %d of %d nodes running and connected; call Restart or Heal first",
-			len(c.connected()), c.settings.nodes)
+			len(c.connected()), len(c.Nodes()))
 	}
 	leader, err := c.nodes.LeaderAmong(c.ctx, c.connected()...)
 	c.must(err)
@@ -140,7 +141,7 @@ func (c *Cluster) connected() []*Node {
 	return slices.DeleteFunc(c.nodes.Alive(), func(n *Node) bool { return c.isolated[n] })
 }
 
-func (c *Cluster) hasMajority() bool { return len(c.connected()) > c.settings.nodes/2 }
+func (c *Cluster) hasMajority() bool { return c.nodes.HasMajority(c.ctx, c.connected()...) }
 
 // checkAtEnd brings all nodes back, and compares their copies.
 func (c *Cluster) checkAtEnd() {

@@ -18,6 +18,8 @@
 //
 // [WithService] tests a service that embeds its nodes: each replica starts, stops and crashes with its node.
 //
+// [Cluster.Add] and [Cluster.Retire] scale a cluster [WithMaxVoters], as an autoscaler or a rolling deployment does.
+//
 // [WithClock] starts the cluster at a date, and [Cluster.Advance] lets days or months pass in a moment.
 //
 // Inside [testing/synctest.Test], the cluster runs on virtual time, so time.Sleep(10 * time.Minute) lets a hold of ten

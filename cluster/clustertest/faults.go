@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// slowDelay is what [Cluster.Slow] adds to each direction.
+const slowDelay = 50 * time.Millisecond
+
 // Crash stops a node as kill -9 would: its connections break, and it neither hands over leadership nor
 // flushes its store. Crash doesn't wait for a new leader.
 func (c *Cluster) Crash(n *Node) {
@@ -25,6 +28,9 @@ func (c *Cluster) Stop(n *Node) {
 // cleanly first. It waits until the node is up to date, unless the node can't reach a majority.
 func (c *Cluster) Restart(n *Node) {
 	c.t.Helper()
+	if slices.Contains(c.nodes.Retired(), n) {
+		c.t.Fatalf("clustertest: %s is retired; call Add for a new node, or Stop for one that returns", n)
+	}
 	c.Stop(n)
 	c.must(n.Start())
 	if c.hasMajority() && !c.isolated[n] {
@@ -35,7 +41,7 @@ func (c *Cluster) Restart(n *Node) {
 // Isolate cuts a node off from the other nodes until [Cluster.Heal]. Clients still reach it.
 func (c *Cluster) Isolate(n *Node) {
 	c.t.Helper()
-	if c.settings.nodes == 1 {
+	if len(c.Nodes()) == 1 {
 		c.t.Fatal("clustertest: a cluster of one node has no links to cut; use Crash, or more nodes")
 	}
 	c.network.Isolate(n)
@@ -46,17 +52,19 @@ func (c *Cluster) Isolate(n *Node) {
 // delays all writes, and only hands over in a cluster that was started [WithSlowHandover]. Slow doesn't wait for that.
 func (c *Cluster) Slow(n *Node) {
 	c.t.Helper()
-	if c.settings.nodes == 1 {
+	if len(c.Nodes()) == 1 {
 		c.t.Fatal("clustertest: a cluster of one node has no links to slow down; use more nodes")
 	}
-	c.network.Delay(n, 50*time.Millisecond)
+	c.network.Delay(n, slowDelay)
+	c.slow[n] = true
 }
 
-// Heal restores the network, restarts any stopped nodes, and waits until every node is up to date.
+// Heal restores the network, restarts any stopped nodes that aren't retired, and waits until every node is up to date.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.network.Heal()
 	clear(c.isolated)
+	clear(c.slow)
 	c.must(c.nodes.Start(c.ctx))
 }
 

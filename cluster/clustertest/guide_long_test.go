@@ -25,8 +25,8 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 	t.Parallel()
 	guide := readFile(t, repository, "docs/go.md") + readFile(t, repository, "docs/testing.md")
 	code := codeBlocks(guide+readFile(t, repository, "README.md"), "go")
-	require.Len(t, code, 5)
-	newClient, service, tests, replica := code[0], code[1], code[2]+code[3], code[4]
+	require.Len(t, code, 6)
+	newClient, service, tests, scaling, replica := code[0], code[1], code[2]+code[4], code[3], code[5]
 	commands := codeBlocks(guide, "sh")
 	getClient := commands[0]
 	getClustertest := commands[slices.IndexFunc(commands, func(c string) bool { return strings.Contains(c, "testify") })]
@@ -48,10 +48,11 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.NotRegexp(t, `pebble|hashicorp`, readFile(t, m.dir, "go.sum"), "users of the client download the server")
 
 		m.write("billing_test.go", tests)
+		m.write("scaling_test.go", scalingPrelude+scaling)
 		m.write("trial_test.go", readFile(t, repository, "docs/examples/billing/trial_test.go"))
 		m.write("faults_test.go", strings.Replace(readFile(t, ".", "synctest_test.go"), "clustertest_test", "billing", 1))
 		m.run(getClustertest)
-		require.Equal(t, 4, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
+		require.Equal(t, 5, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 		m.write("billing.go", strings.Replace(service, "event.EventID = order", "", 1))
 		require.Contains(t, m.compile(".", "! go test -vet=off -run TestARetryChargesOnce"), "charged 2 times")
 	})
@@ -89,6 +90,17 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.Equal(t, 2, strings.Count(m.compile(".", "go test -vet=off -v"), "--- PASS"))
 	})
 }
+
+// scalingPrelude has the imports and the service for the test that adds and retires replicas.
+const scalingPrelude = `package billing
+	import (
+		"context"; "net"; "testing"; "testing/synctest"
+
+		"github.com/oncelog/oncelog/cluster/clustertest"
+		"github.com/oncelog/oncelog/node"
+	)
+	func serve(ctx context.Context, _ *node.Node, _ net.Listener) error { <-ctx.Done(); return nil }
+`
 
 // embeddingImports is what an editor would add to the code of docs/embedding.md.
 const embeddingImports = `package poll

@@ -44,10 +44,25 @@ func (c *Cluster) startOnLoopback(o cluster.Options) {
 	o.Links = true
 	nodes, err := cluster.NewInProcess(o)
 	c.must(err)
+	c.network = new(loopback)
 	c.start(nodes, new(net.ListenConfig).Listen)
-	links, err := nodes.Links(c.ctx)
-	c.must(err)
-	c.network = &loopback{Links: links}
+	c.updateLinks()
+}
+
+// updateLinks extends the network, with its faults, to the nodes that have just started.
+func (c *Cluster) updateLinks() {
+	c.t.Helper()
+	if l, isLoopback := c.network.(*loopback); isLoopback {
+		links, err := c.nodes.Links(c.ctx)
+		c.must(err)
+		l.Links = links
+	}
+	for n := range c.isolated {
+		c.network.Isolate(n)
+	}
+	for n := range c.slow {
+		c.network.Delay(n, slowDelay)
+	}
 }
 
 // DialContext connects to a node's address, for a service that creates its own client from [Cluster.URLs]. It fits

@@ -14,6 +14,8 @@ type Option func(*settings)
 
 type settings struct {
 	nodes        int
+	maxVoters    int
+	zones        []string
 	clusterName  string
 	slowHandover bool
 	start        *time.Time
@@ -21,8 +23,16 @@ type settings struct {
 	service      serviceFunc
 }
 
-// WithNodes sets the number of nodes, 1 to 7. The default is 3.
+// WithNodes sets the number of nodes at the start, 1 to 7. The default is 3.
 func WithNodes(n int) Option { return func(s *settings) { s.nodes = n } }
+
+// WithMaxVoters lets the votes move between the nodes, as [node.Config.MaxVoters] does. n is 3, 5 or 7. Use it
+// with [Cluster.Add] and [Cluster.Retire].
+func WithMaxVoters(n int) Option { return func(s *settings) { s.maxVoters = n } }
+
+// WithZones puts n1 into the first failure zone, n2 into the second, and so on, in a circle. [Node.Zone] returns a
+// node's zone.
+func WithZones(zones ...string) Option { return func(s *settings) { s.zones = zones } }
 
 // WithSlowHandover makes a slow leader hand over its leadership after a few seconds, as in production. Without
 // it, a leader keeps its place, so that a busy machine can't move it in the middle of a test.

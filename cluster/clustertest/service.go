@@ -41,6 +41,7 @@ func (c *Cluster) ServiceAddr(n *Node) string {
 // services runs the service of each node.
 type services struct {
 	service serviceFunc
+	listen  listenFunc
 	ports   map[*Node]*servicePort
 	// test ends with the test. The services then stop, but their nodes stay for the last check.
 	test    context.Context
@@ -57,19 +58,29 @@ func (c *Cluster) addServices(listen listenFunc) {
 	if c.settings.service == nil {
 		return
 	}
-	s := &services{service: c.settings.service, ports: make(map[*Node]*servicePort)}
+	s := &services{service: c.settings.service, listen: listen, ports: make(map[*Node]*servicePort)}
 	s.test, s.endTest = context.WithCancel(c.ctx)
 	c.services = s
 	c.t.Cleanup(c.awaitServices)
 	for _, n := range c.nodes.Nodes() {
-		l, err := listen(c.ctx, "tcp", "127.0.0.1:0")
-		c.must(err)
-		port := newServicePort(l)
-		s.ports[n] = port
-		spec := hooks.Get[cluster.Cluster, cluster.Node, cluster.Links, cluster.Options]().Spec(n)
-		spec.Embed = func(ctx context.Context, config node.Config) (launch.Embedded, error) {
-			return s.start(ctx, config, port.open())
-		}
+		c.addService(n)
+	}
+}
+
+// addService must be called before the node starts.
+func (c *Cluster) addService(n *Node) {
+	c.t.Helper()
+	s := c.services
+	if s == nil {
+		return
+	}
+	l, err := s.listen(c.ctx, "tcp", "127.0.0.1:0")
+	c.must(err)
+	port := newServicePort(l)
+	s.ports[n] = port
+	spec := hooks.Get[cluster.Cluster, cluster.Node, cluster.Links, cluster.Options]().Spec(n)
+	spec.Embed = func(ctx context.Context, config node.Config) (launch.Embedded, error) {
+		return s.start(ctx, config, port.open())
 	}
 }
 

@@ -27,17 +27,24 @@ func TestTheSessionOfTheReadme(t *testing.T) {
 
 	readme, err := os.ReadFile(repository + "/README.md")
 	require.NoError(t, err)
-	shown := regexp.MustCompile("```console\n> ([^`]*)\n```").FindSubmatch(readme)
-	require.NotNil(t, shown)
+	shown := regexp.MustCompile("```console\n> ([^`]*)\n```").FindAllStringSubmatch(string(readme), -1)
+	require.Len(t, shown, 2)
 	p := startSession(t, "--data-dir", dir)
 	number := regexp.MustCompile(`[1-9][\d,]*`)
-	for step := range strings.SplitSeq(string(shown[1]), "\n> ") {
+	for step := range strings.SplitSeq(shown[0][1]+"\n> "+shown[1][1], "\n> ") {
 		command, output, _ := strings.Cut(step, "\n")
 		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(output), number.String())
 		pattern = strings.ReplaceAll(pattern, "\n", "(?s:.*)") // the README leaves out lines that only some runs print
 		p.enter(command, pattern)
 	}
-	p.enter("status", "the load is on")
+	p.enter("status", "n4, n5 and n6 vote\nthe load is on")
+	require.Equal(t, cli.ExitGood, p.quit())
+
+	// The founders' directories are still there, but only their successors have votes.
+	p = startSession(t, "--data-dir", dir)
+	p.enter("add", "n7 has joined")
+	p.enter("status", `n7 +stand-by(?s:.*)n4, n5 and n6 vote`)
+	p.enter("check", `from 4 of 4 nodes\n.*\nGOOD`)
 	require.Equal(t, cli.ExitGood, p.quit())
 }
 

@@ -75,7 +75,8 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	p.enter("Help\r", "freeze NODE")
 	p.enter("explode", `there is no command "explode"`)
 	p.enter("kill", "name one node")
-	p.enter("kill n4", "use n1 to n3")
+	p.enter("kill n4", "use n1, n2, n3, or")
+	p.enter("retire n1", `type "add" first`)
 	p.enter("heal n1", "takes no arguments")
 
 	pid, err := strconv.Atoi(p.screen.Find(t, `n2 +(\d+)`))

@@ -19,6 +19,9 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
+// promptVoters is the max-voters that lets the prompt retire nodes.
+const promptVoters = 5
+
 // NewCommand returns the command "oncelog cluster".
 func NewCommand(c *console.Console) *cobra.Command {
 	o := cluster.Options{SlowHandover: true}
@@ -31,7 +34,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 Node n1 uses the given ports, n2 the next ones, and so on. Each node writes its
 output to a file in the data directory, such as n1.log. If the directory already
 has data, the nodes continue with it. Without --config, the nodes keep the
-fields of "oncelog sample" as columns.
+fields of "oncelog sample" as columns, and at the prompt, up to five nodes vote.
 
 If you type it into a terminal, or add --interactive, it reads commands:
 
@@ -73,6 +76,9 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 	if o.Config == "" {
 		o.Columns = sample.Fields()
 	}
+	if o.Config == "" && interactive {
+		o.MaxVoters = promptVoters
+	}
 	// Proxies cost speed, and can't read the traffic of nodes with a secret.
 	o.Links = interactive && o.SecretFile == ""
 	binary, err := os.Executable()
@@ -86,7 +92,7 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 		return clusterError(o.Dir, err)
 	}
 	defer func() { err = errors.Join(err, closeCluster(c, nodes)) }()
-	c.Say("starting %s; their logs are in %s", english.Count(o.Nodes, "node"), o.Dir)
+	c.Say("starting %s; their logs are in %s", english.Count(len(nodes.Nodes()), "node"), o.Dir)
 	if err := nodes.Start(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil

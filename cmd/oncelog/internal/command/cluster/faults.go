@@ -65,16 +65,21 @@ func (s *session) cutOff(_ context.Context, n *cluster.Node) error {
 	if err := s.checkLinks("cut"); err != nil {
 		return err
 	}
-	// A broken network drops packets. If it reset connections, the others would report a dead process.
+	s.silence(n)
+	s.cut[n] = true
+	s.console.Print("%s is cut off from the other nodes", n.Name())
+	return nil
+}
+
+// silence drops a node's packets, as a broken network does. If it reset the connections, the others would report a
+// dead process.
+func (s *session) silence(n *cluster.Node) {
 	for _, other := range s.nodes.Nodes() {
 		if other != n {
 			s.links.Silence(n, other)
 			s.links.Silence(other, n)
 		}
 	}
-	s.cut[n] = true
-	s.console.Print("%s is cut off from the other nodes", n.Name())
-	return nil
 }
 
 func (s *session) start(_ context.Context, n *cluster.Node) error {

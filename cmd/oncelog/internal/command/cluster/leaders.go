@@ -19,6 +19,10 @@ type leaderWatch struct {
 	// changed has a value while take would return something.
 	changed chan struct{}
 	asking  sync.WaitGroup
+	// The nodes share the ticks, so a node that hangs leaves its turns to the others.
+	ticks <-chan time.Time
+	// Only the session's goroutine uses stops.
+	stops map[*cluster.Node]context.CancelFunc
 
 	// mu guards the fields below. leader and term describe the last read that succeeded.
 	mu     sync.Mutex
@@ -29,25 +33,29 @@ type leaderWatch struct {
 	changes []string
 }
 
-// watchLeaders watches nodes until ctx ends.
-func watchLeaders(ctx context.Context, nodes []*cluster.Node) *leaderWatch {
-	w := &leaderWatch{changed: make(chan struct{}, 1)}
-	// The nodes share the ticks, so a node that hangs leaves its turns to the others.
-	ticks := time.Tick(leaderInterval)
-	for _, n := range nodes {
-		w.asking.Go(func() {
-			for {
-				select {
-				case <-ticks:
-					w.ask(ctx, n)
-				case <-ctx.Done():
-					return
-				}
-			}
-		})
+func newLeaderWatch() *leaderWatch {
+	return &leaderWatch{
+		changed: make(chan struct{}, 1), ticks: time.Tick(leaderInterval), stops: make(map[*cluster.Node]context.CancelFunc),
 	}
-	return w
 }
+
+// watch reads at a node until ctx ends, or forget is called.
+func (w *leaderWatch) watch(ctx context.Context, n *cluster.Node) {
+	ctx, stop := context.WithCancel(ctx)
+	w.stops[n] = stop
+	w.asking.Go(func() {
+		for {
+			select {
+			case <-w.ticks:
+				w.ask(ctx, n)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+func (w *leaderWatch) forget(n *cluster.Node) { w.stops[n]() }
 
 // wait waits until the watch has ended with its context.
 func (w *leaderWatch) wait() { w.asking.Wait() }

@@ -44,7 +44,7 @@ func TestPauses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
-				w := watchLeaders(t.Context(), nil)
+				w := newLeaderWatch()
 				w.record(oncelog.Stats{Leader: "n1", Term: 1}, start)
 				require.Equal(t, []string{"n1 leads"}, w.take())
 

@@ -19,8 +19,10 @@ const clusterCommands = `  load         turn steady publishing with duplicates o
   slow NODE    delay a node's links, and show what that does to writes
   start NODE   start a node that is down, or resume a frozen one
   heal         bring back all nodes and links
+  add          start a node with a new name and an empty directory
+  retire NODE  stop a node cleanly, and never start it again
   check        verify that each node has each acknowledged event once
-  status       show the nodes and the load
+  status       show the nodes, who votes, and the load
   help         list these commands
   quit         stop all nodes
 
@@ -58,7 +60,10 @@ func runSession(
 	}
 	defer s.resumeAll()
 	ctx, cancel := context.WithCancel(ctx)
-	s.leaders = watchLeaders(ctx, nodes.Nodes())
+	s.leaders = newLeaderWatch()
+	for _, n := range nodes.Nodes() {
+		s.leaders.watch(ctx, n)
+	}
 	defer s.leaders.wait()
 	defer s.load.stop()
 	defer cancel()
@@ -124,10 +129,11 @@ func (s *session) execute(ctx context.Context, words []string) error {
 		return nil
 	}
 	forCluster := map[string]func(context.Context) error{
-		"load": s.toggleLoad, "heal": s.heal, "check": s.check, "status": s.status, "help": s.help,
+		"load": s.toggleLoad, "heal": s.heal, "check": s.check, "status": s.status, "help": s.help, "add": s.add,
 	}
 	forNode := map[string]func(context.Context, *cluster.Node) error{
 		"kill": s.kill, "stop": s.stop, "freeze": s.freeze, "cut": s.cutOff, "slow": s.slowDown, "start": s.start,
+		"retire": s.retire,
 	}
 	name, args := words[0], words[1:]
 	if command := forCluster[name]; command != nil {
@@ -159,7 +165,7 @@ func (s *session) find(ctx context.Context, command, name string) (*cluster.Node
 		return n, nil
 	}
 	if name != "leader" {
-		return nil, fmt.Errorf(`there is no node %q; use n1 to n%d, or "leader"`, name, len(s.nodes.Nodes()))
+		return nil, fmt.Errorf(`there is no node %q; use %s, or "leader"`, name, strings.Join(namesOf(s.nodes.Nodes()), ", "))
 	}
 	// The current leader needs no start, so "start leader" undoes "kill leader".
 	if command == "start" && s.lastLeader != nil {
@@ -183,7 +189,7 @@ var errNoMajority = errors.New(`there is no majority, so no node leads and nothi
 // leader waits for the majority's leader.
 func (s *session) leader(ctx context.Context) (*cluster.Node, error) {
 	connected := s.connected()
-	if len(connected) <= len(s.nodes.Nodes())/2 {
+	if !s.nodes.HasMajority(ctx, connected...) {
 		return nil, errNoMajority
 	}
 	return s.nodes.LeaderAmong(ctx, connected...)

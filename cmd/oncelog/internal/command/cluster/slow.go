@@ -62,7 +62,7 @@ func (s *session) slowDown(ctx context.Context, n *cluster.Node) error {
 		s.console.Print("%s is a follower, so there is no handover", n.Name())
 		return nil
 	}
-	if !s.hasFastMajority() {
+	if !s.hasFastMajority(ctx) {
 		s.console.Print(`every majority has a slow node, so a handover wouldn't help; type "heal"`)
 		return nil
 	}
@@ -75,9 +75,9 @@ func (s *session) slowDown(ctx context.Context, n *cluster.Node) error {
 	return err
 }
 
-func (s *session) hasFastMajority() bool {
+func (s *session) hasFastMajority(ctx context.Context) bool {
 	fast := slices.DeleteFunc(s.connected(), func(n *cluster.Node) bool { return s.slow[n] })
-	return len(fast) > len(s.nodes.Nodes())/2
+	return s.nodes.HasMajority(ctx, fast...)
 }
 
 // showHandover waits for the successor of a leader that has been slow since begun, and times a write again.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -11,9 +12,13 @@ import (
 
 // status shows each node's own view, so that a node that is cut off visibly falls behind.
 func (s *session) status(ctx context.Context) error {
+	voters := s.nodes.Voters(ctx, s.connected()...)
 	t := s.console.NewTable("node", "state", "events", "duplicates", "web page")
 	for _, n := range s.nodes.Nodes() {
 		state, stats := s.stateOf(ctx, n)
+		if state == "follower" && !slices.Contains(voters, n.Name()) {
+			state = "stand-by"
+		}
 		if s.slow[n] {
 			state += ", slow"
 		}
@@ -24,6 +29,7 @@ func (s *session) status(ctx context.Context) error {
 		t.AppendRow([]any{n.Name(), state, events, duplicates, n.PageURL()})
 	}
 	t.Render()
+	s.printVoters(voters)
 	s.console.Print("%s", &s.load)
 	return nil
 }

@@ -213,13 +213,14 @@ fixture: ## a data directory for the tests of later versions, with the next free
 
 # Runs the test $(1) of the package $(2) for the share $(3) of MINUTES.
 SIMULATE = set -o pipefail; ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$$(LC_ALL=C awk 'BEGIN {print $(MINUTES) * $(3)}') \
-	$(GO_TEST) $(2) -run '^$(1)$$' -count=1 -v -timeout 0 | grep --line-buffered -Ev '^=== |--- PASS'
+	$(GO_TEST) -tags long,$(INVARIANTS) $(2) -run '^$(1)$$' -count=1 -v -timeout 0 | grep --line-buffered -Ev '^=== |--- PASS'
 
 .PHONY: simulate simulate-bugs
 simulate simulate-bugs: export TMPDIR ?= $(FAST_TMPDIR)
 simulate: ## whole clusters with random faults on virtual time, on all cores for MINUTES (5); one seed again with SEED=301 MINUTES=0
 	@[[ '$(MINUTES)' =~ ^[0-9]*\.?[0-9]+$$ ]] || { echo 'MINUTES=$(MINUTES): must be a number, such as 5 or 0.5' >&2; exit 2; }
-	@$(call SIMULATE,TestSimulation,./cluster/e2e/nemesis,0.8)
+	@$(call SIMULATE,TestSimulation,./cluster/e2e/nemesis,0.55)
+	@$(call SIMULATE,TestScaling,./cluster/e2e/nemesis,0.25)
 	@$(call SIMULATE,TestSimulatedDisks,./node,0.2)
 
 simulate-bugs: ## plant one bug after another, and see how soon the simulations find it; some with ONLY=holds

@@ -71,7 +71,7 @@ func (s *secrets) run(ctx context.Context) {
 	for i, n := range s.nodes {
 		following.Go(func() { s.follow(ctx, n, rand.New(rand.NewPCG(s.seed, uint64(i)))) })
 	}
-	for sleep.For(ctx, rig.Between(s.random, 0, time.Second)) {
+	for sleep.For(ctx, rig.Between(s.random, 0, time.Second+s.size.extraErasePause)) {
 		s.sent++
 		patience := oneOf(s.random, 0, 0, columnsPatience)
 		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0, patience) {

@@ -47,9 +47,8 @@ func (c counts) String() string {
 	return lines.String()
 }
 
-func (c *coverage) add(s *simulation) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// addRun adds what all simulations have in common. The caller must hold mu.
+func (c *coverage) addRun(s *simulation) {
 	c.seeds++
 	c.operations += len(s.traffic.All())
 	c.virtual += s.traffic.elapsed()
@@ -58,6 +57,12 @@ func (c *coverage) add(s *simulation) {
 		c.features.add(counts{f.name: 1})
 	}
 	c.faults.add(s.faults)
+}
+
+func (c *coverage) add(s *simulation) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.addRun(s)
 	c.states.add(s.watcher.states())
 	c.states.add(s.clientStates())
 	if s.calendar != nil {

@@ -78,7 +78,15 @@ func (s *simulation) strike(f simulatedFault, victim *cluster.Node) bool {
 	return true
 }
 
-func (s *simulation) crash(n *cluster.Node) { require.NoError(s.t, n.Crash(), n.Name()) }
+func (s *simulation) crash(n *cluster.Node) {
+	if err := n.Crash(); !s.isForgotten(err) {
+		require.NoError(s.t, err, n.Name())
+	}
+	if s.fleet != nil {
+		s.fleet.votes.noteCrash(idOf(n))
+		s.awaitExit(n)
+	}
+}
 
 func (s *simulation) crashAndStart(n *cluster.Node) {
 	s.crash(n)
@@ -176,7 +184,7 @@ func (s *simulation) isolate(n *cluster.Node) {
 
 // partner returns another node, for a fault that needs two.
 func (s *simulation) partner(n *cluster.Node) *cluster.Node {
-	other := oneOf(s.random, s.others(n)...)
+	other := oneOf(s.random, s.peers(n)...)
 	s.note("  to %s", other)
 	return other
 }
@@ -186,7 +194,7 @@ func (s *simulation) cutOneDirection(n *cluster.Node) { s.silence(n, s.partner(n
 
 // split puts a node into the largest minority. Sometimes, one node still reaches both sides.
 func (s *simulation) split(n *cluster.Node) {
-	nodes := append([]*cluster.Node{n}, pick(s.random, s.plan.nodes, s.others(n))...)
+	nodes := append([]*cluster.Node{n}, pick(s.random, len(s.replicas), s.peers(n))...)
 	half, bridges := len(nodes)/2, s.random.IntN(2)
 	s.note("  %v from %v", nodes[:half], nodes[half+bridges:])
 	for _, a := range nodes[:half] {

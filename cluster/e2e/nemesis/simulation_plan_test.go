@@ -35,6 +35,13 @@ type plan struct {
 	keepsSlowLeaders bool
 	// hasTestClock lets months pass. Such nodes can have neither backups nor wrong clocks.
 	hasTestClock bool
+	// With maxVoters, the replicas in zones scale between fleetSizes, and a silent one is forgotten after forgetAfter.
+	maxVoters   int
+	fleetSizes  []int
+	zones       []string
+	forgetAfter time.Duration
+	// hasSecret encrypts the traffic between the nodes, and makes the clients send a token.
+	hasSecret bool
 }
 
 // smallSize leaves most of the CPU time for faults.
@@ -139,6 +146,12 @@ func (p plan) String() string {
 	features := append([]string{"events"}, p.features...)
 	if p.hasTestClock {
 		features = append(features, "test clock")
+	}
+	if p.hasSecret {
+		features = append(features, "a secret")
+	}
+	if p.maxVoters > 0 {
+		features = append(features, fmt.Sprintf("max-voters %d, zones %v, forget-after %s", p.maxVoters, p.zones, p.forgetAfter))
 	}
 	return fmt.Sprintf("seed %d, cluster of %d: %s", p.seed, p.nodes, strings.Join(features, ", "))
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/oncelog/oncelog/internal/invariant"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/security"
 )
 
 // shortRounds is the number of faults for each seed of "make test".
@@ -72,9 +73,13 @@ func useTinyKeys(t *testing.T) {
 // simulation is a cluster on virtual time, with its clients and its faults. Only the test's goroutine uses it.
 type simulation struct {
 	*workload
-	t      *testing.T
-	plan   plan
-	nodes  *simulated.Cluster
+	t     *testing.T
+	plan  plan
+	nodes *simulated.Cluster
+	// replicas has the nodes that should be running. Only a fleet changes them.
+	replicas []*cluster.Node
+	// fleet is nil unless the plan has max-voters.
+	fleet  *fleet
 	random *rand.Rand
 	// requests waits for the simulation's own clients.
 	requests sync.WaitGroup
@@ -110,11 +115,29 @@ func newSimulation(t *testing.T, p plan) *simulation {
 	}
 	dir := keptOnFailure(t, p.seed)
 	note := openNotes(t, dir, p.seed)
-	s.nodes = simulated.New(t, p.seed, cluster.Options{
+	options := cluster.Options{
 		Nodes: p.nodes, Dir: dir, Timeout: rig.Patience, SlowHandover: !p.keepsSlowLeaders, Configure: s.configure,
-		OnFailure: func(f cluster.Failure) { s.nodeFailed(f) },
-	})
+		OnFailure: func(f cluster.Failure) {
+			if !s.isForgotten(f.Err) {
+				s.nodeFailed(f)
+			}
+		},
+	}
+	if p.hasSecret {
+		options.SecretFile, options.PlainAPI = filepath.Join(dir, "secret"), true
+		_, err := security.Create(options.SecretFile)
+		require.NoError(t, err)
+	}
+	options.MaxVoters, options.Zones = p.maxVoters, p.zones
+	s.nodes = simulated.New(t, p.seed, options)
+	s.replicas = slices.Clone(s.nodes.Nodes())
+	if p.maxVoters > 0 {
+		s.prepareFleet()
+	}
 	s.workload = newWorkload(t, newTraffic(s.nodes.Nodes(), p.seed, p.size), s.nodes.Cluster, dir, note)
+	if p.hasSecret {
+		s.traffic.useSecret(t, options.SecretFile)
+	}
 	s.shipper.hasTinyEras = true
 	if p.hasTestClock {
 		s.startCalendar()
@@ -122,6 +145,8 @@ func newSimulation(t *testing.T, p plan) *simulation {
 	s.use(t, p.features...)
 	for _, n := range s.nodes.Nodes() {
 		s.clocks[n.Name()] = new(atomic.Int64)
+	}
+	for _, n := range s.replicas {
 		s.start(n)
 	}
 	return s
@@ -154,6 +179,9 @@ func (s *simulation) configure(c *node.Config) {
 	if s.calendar != nil {
 		s.calendar.configure(c)
 	}
+	if s.fleet != nil {
+		s.configureReplica(c)
+	}
 }
 
 func (s *simulation) start(n *cluster.Node) {
@@ -163,6 +191,10 @@ func (s *simulation) start(n *cluster.Node) {
 	}
 	s.pause(2 * time.Millisecond) // the timers of real machines aren't in step either
 	s.note("start %s", n)
+	if s.fleet != nil {
+		s.startReplica(n)
+		return
+	}
 	require.NoError(s.t, n.Start())
 }
 
@@ -265,8 +297,8 @@ func (s *simulation) healNetwork() {
 func (s *simulation) heal() {
 	s.t.Helper()
 	s.healNetwork()
-	for _, i := range s.random.Perm(s.plan.nodes) {
-		s.start(s.nodes.Nodes()[i])
+	for _, i := range s.random.Perm(len(s.replicas)) {
+		s.start(s.replicas[i])
 	}
 }
 
@@ -275,6 +307,14 @@ func (s *simulation) leader() *cluster.Node {
 	return cmp.Or(s.cluster.Node(s.watcher.lastLeader()), s.nodes.Nodes()[0])
 }
 
-func (s *simulation) anyNode() *cluster.Node { return oneOf(s.random, s.nodes.Nodes()...) }
+func (s *simulation) anyNode() *cluster.Node { return oneOf(s.random, s.replicas...) }
 
+// peers returns the other replicas.
+func (s *simulation) peers(n *cluster.Node) []*cluster.Node { return without(s.replicas, n) }
+
+func without(nodes []*cluster.Node, some ...*cluster.Node) []*cluster.Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *cluster.Node) bool { return slices.Contains(some, n) })
+}
+
+// others returns all other nodes, including those that a fleet may start later.
 func (s *simulation) others(n *cluster.Node) []*cluster.Node { return rig.Others(s.cluster, n) }

@@ -36,6 +36,8 @@ type watcher struct {
 	// moments and elections only get what happens while someone waits for it.
 	moments   chan moment
 	elections chan struct{}
+	// votes is nil unless the replicas come and go. It's set before they start.
+	votes *votes
 
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -60,6 +62,9 @@ func newWatcher() *watcher {
 }
 
 func (w *watcher) see(node string, r slog.Record) {
+	if w.votes != nil {
+		w.votes.see(node, r)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if state, isRare := rareMessages[r.Message]; isRare {

@@ -11,7 +11,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
@@ -19,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/internal/sleep"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/security"
 )
 
 // traffic is a set of clients that keep publishing a few keys, reading them, and reading the
@@ -59,6 +63,8 @@ type sizes struct {
 	// pause is the longest pause between two requests of a client, and restorePause between two restores.
 	pause, restorePause                        time.Duration
 	spenders, holders, payers, racers, loaders int
+	// extraErasePause makes the pauses between two erasures longer.
+	extraErasePause time.Duration
 	// jobAllowance is the limit that the holders race for.
 	jobAllowance int
 	// The shipper sends a new chunk every chunkInterval, and retention keeps keptLines of its events.
@@ -86,6 +92,26 @@ func (tr *traffic) useTestClock(clock *node.TestClock) {
 	tr.Recorder = history.NewRecorder(clock.Now)
 	tr.date = clock.Now
 	tr.hasTestClock = true
+}
+
+// useSecret must be called before the first request.
+func (tr *traffic) useSecret(t *testing.T, file string) {
+	t.Helper()
+	secrets, err := security.Read(file)
+	require.NoError(t, err)
+	tr.lines.Transport = bearer{tr.lines.Transport, secrets[0].RootToken()}
+}
+
+// bearer adds a token to each request.
+type bearer struct {
+	next  http.RoundTripper
+	token string
+}
+
+func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+b.token)
+	return b.next.RoundTrip(r)
 }
 
 // elapsed sets the clients' pace. Unlike the history's time, it doesn't skip with a test clock.
@@ -201,7 +227,11 @@ func (a *asker) ask(ctx context.Context) {
 // in its sockets.
 func (a *asker) node() *cluster.Node {
 	var n *cluster.Node
-	for range 3 {
+	tries := 3
+	if len(a.nodes) > cluster.MaxNodes { // most of a fleet's nodes aren't in use
+		tries *= len(a.nodes) / 2
+	}
+	for range tries {
 		if n = a.nodes[a.random.IntN(len(a.nodes))]; rig.Running(n) {
 			break
 		}

@@ -17,6 +17,7 @@ var bugsFile string
 type bug struct {
 	Name, File, Old, New, Feature string
 	NeedsDisks                    bool `toml:"needs-disks"`
+	NeedsScaling                  bool `toml:"needs-scaling"`
 }
 
 func allBugs() ([]bug, error) {
@@ -43,6 +44,9 @@ func (b bug) plant(root string) (string, error) {
 func (b bug) simulation() (test, dir string) {
 	if b.NeedsDisks {
 		return "TestSimulatedDisks", "./node"
+	}
+	if b.NeedsScaling {
+		return "TestScaling", "./cluster/e2e/nemesis"
 	}
 	return "TestSimulation", "./cluster/e2e/nemesis"
 }

@@ -85,7 +85,8 @@ func compile(ctx context.Context, b bug, scratch string) (program string, err er
 	}
 	program = filepath.Join(scratch, "simulation")
 	_, dir := b.simulation()
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", program, dir)
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-tags=long,oncelog_invariants", "-ldflags=-s -w",
+		"-overlay", overlay, "-o", program, dir)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w\n%s", err, output)
 	}

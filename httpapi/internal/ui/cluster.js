@@ -47,6 +47,8 @@ function draw(frame) {
   const shown = shownNodes(frame);
   figure.show(samples, shown, changes.filter((c) => c.what === 'leads'));
   shown.forEach((node) => drawNode(node, frame));
+  // Replicas have long names, and zones make the roles longer.
+  $('figure').classList.toggle('long-names', shown.some((node) => node.name.length > 13 || node.failure_zone?.length > 6));
   const responding = frame.cluster.nodes.filter((node) => node.seen_at >= frame.at);
   drawWarnings(frame, responding);
   drawTroubles(frame.cluster);

@@ -8,7 +8,7 @@ const views = { near: { step: 1, bars: 120 }, far: { step: 10, bars: 90 } };
 const curveHeight = 50, flagHeight = 20, flagWidth = 230;
 
 // With many nodes, lower lanes keep the curves in sight.
-const laneHeightFor = (nodes) => nodes > 7 ? 38 : 54;
+const laneHeightFor = (nodes) => nodes > 7 ? 42 : 54;
 
 // What has the same unit has the same scale: few duplicates look like few.
 const events = ['stored', 'duplicates'];

@@ -10,9 +10,11 @@ export const isAbsent = (node, frame) => isOptional(node) && node.seen_at < fram
 
 export const presentNodes = (frame) => frame.cluster.nodes.filter((node) => !isAbsent(node, frame));
 
+// shownNodes returns the nodes that get a lane, the voters first.
 export function shownNodes(frame) {
   const { nodes } = frame.cluster, present = presentNodes(frame);
-  return nodes.length - present.length > shownAbsent ? present : nodes;
+  const shown = nodes.length - present.length > shownAbsent ? present : nodes;
+  return shown.toSorted((a, b) => isOptional(a) - isOptional(b));
 }
 
 export function roleOf(node) {

@@ -215,7 +215,7 @@ func showNodes(c *console.Console, view *oncelog.Cluster, nodes []oncelog.Member
 		header = append(header, "behind", "raft", "gossip", "disk free", "version", "id")
 	}
 	t := c.NewTable(header...)
-	for _, m := range nodes {
+	for _, m := range votersFirst(nodes) {
 		name := any(m.Name)
 		if m.Role == oncelog.Leader {
 			name = c.Paint(console.Blue, m.Name)
@@ -234,6 +234,20 @@ func showNodes(c *console.Console, view *oncelog.Cluster, nodes []oncelog.Member
 		t.AppendRow(row)
 	}
 	t.Render()
+}
+
+// votersFirst moves the stand-bys and the non-voting members to the end. A node that is joining stays next to the
+// dead node that it may replace.
+func votersFirst(nodes []oncelog.Member) []oncelog.Member {
+	var first, last []oncelog.Member
+	for _, m := range nodes {
+		if m.Role == oncelog.Nonvoter && (m.StandBy || m.NonVoting) {
+			last = append(last, m)
+		} else {
+			first = append(first, m)
+		}
+	}
+	return append(first, last...)
 }
 
 func showTestClock(c *console.Console, nodes []oncelog.Member) {

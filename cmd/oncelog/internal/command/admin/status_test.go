@@ -50,7 +50,7 @@ func TestStatusLeavesOutReplicasThatWereScaledAway(t *testing.T) {
 	now := view.Nodes[0].SeenAt
 	view.MaxVoters, view.FailureTolerance = 3, 1
 	view.Nodes = append(view.Nodes, oncelog.Member{Name: "far", Role: oncelog.Nonvoter, NonVoting: true})
-	view.Nodes[3].StandBy = true
+	view.Nodes[0].Role, view.Nodes[0].StandBy, view.Nodes[3].Role = oncelog.Nonvoter, true, oncelog.Follower
 	for i := range view.Nodes {
 		m := &view.Nodes[i]
 		m.Status, m.SeenAt, m.Level, m.AppliedIndex, m.HTTPAddr = oncelog.Alive, now, true, 53_926, fmt.Sprintf("10.0.0.%d:8080", i+1)
@@ -74,10 +74,10 @@ All nodes are up to date. 40 nodes without a vote don't respond. Only erasures
 wait for them, until they return or are forgotten.
 
 node  role        state       API             entry
-n1    follower    up to date  10.0.0.1:8080  53,926
 n2    follower    up to date  10.0.0.2:8080  53,926
 n3    leader      up to date  10.0.0.3:8080  53,926
-n4    stand-by    up to date  10.0.0.4:8080  53,926
+n4    follower    up to date  10.0.0.4:8080  53,926
+n1    stand-by    up to date  10.0.0.1:8080  53,926
 far   non-voting  up to date  10.0.0.5:8080  53,926
 Add --wide to list the 40 nodes without a vote that don't respond.
 

@@ -34,7 +34,7 @@ type Cluster struct {
 	Voters           int `json:"voters"`
 	FailureTolerance int `json:"failure_tolerance"`
 	// MaxVoters is the leader's setting max-voters, which applies to the whole cluster. Without a leader, it's the
-	// setting of the node that responds. It's 0 if the votes don't move.
+	// highest that a node has reported. It's 0 if the votes don't move.
 	MaxVoters int      `json:"max_voters,omitzero"`
 	Nodes     []Member `json:"nodes"`
 	// TokenExpires is when the next token expires. It's the zero time if none does.

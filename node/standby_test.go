@@ -112,26 +112,28 @@ func TestTheRaftLogOnlyWaitsTenMinutesForAStandBy(t *testing.T) {
 	})
 }
 
-func TestStandBysNameTheVotersThatTheyNeedAndRecoverWithoutThem(t *testing.T) {
+func TestMembersWithoutVotesNameTheVotersThatTheyNeedAndRecoverWithoutThem(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		voters := startCluster(t, withThreeVotes)
 		var output testlog.Buffer
 		survivors := []*restartable{
-			startExtra(t, voters, "n4", "stand-by", withThreeVotes),
-			startExtra(t, voters, "n5", "stand-by", func(c *Config) { c.MaxVoters, c.Logger = 3, slog.New(slog.NewTextHandler(&output, nil)) }),
+			startExtra(t, voters, "far", "non-voting", withoutVote),
+			startExtra(t, voters, "n4", "stand-by", func(c *Config) { c.MaxVoters, c.Logger = 3, slog.New(slog.NewTextHandler(&output, nil)) }),
 		}
 		publishNew(t, voters[0].Node, "kept")
 		awaitSameState(t, slices.Concat(voters, survivors))
 		for _, n := range voters {
 			require.NoError(t, n.Crash())
 		}
-		const needed = "n1 and n2 and n3 don't respond. If they have stopped, start them: 2 more voters will do."
+		const needed = "n1, n2 and n3 don't respond. If they have stopped, start them: 2 more voters will do."
 		awaitStatus(t, survivors[0].Node, advises(needed))
 		testenv.Eventually(t, func() bool { return strings.Contains(output.String(), needed) }, time.Minute, time.Second)
 
 		for _, n := range survivors {
 			require.NoError(t, n.Close())
+			n.c.NonVoting = false
 			writePeers(t, n.c.DataDir, peersFile(survivors...))
 		}
 		for _, n := range survivors {

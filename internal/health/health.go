@@ -451,7 +451,10 @@ func names(members []oncelog.Member) string {
 	for i, m := range members {
 		all[i] = m.Name
 	}
-	return strings.Join(all, " and ")
+	if len(all) <= 2 {
+		return strings.Join(all, " and ")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " and " + all[len(all)-1]
 }
 
 // partition returns the members for which is returns true, and the others.

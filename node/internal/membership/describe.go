@@ -27,10 +27,7 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 	view.Nodes = c.viewMembers(servers, leader)
 	c.addProgress(view.Nodes, asked, answers)
 	addDamage(view.Nodes, asked, answers)
-	view.MaxVoters = c.Placement.MaxVoters
-	if a, ok := answers[leader]; ok {
-		view.MaxVoters = a.Placement.MaxVoters
-	}
+	view.MaxVoters = maxVotersOf(leader, answers)
 	addPlacements(&view, servers, answers)
 	q := countQuorum(servers, "", func(s raft.Server) bool {
 		return slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.ID == string(s.ID) && m.Level })
@@ -93,6 +90,18 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		}
 	}
 	c.farewells = farewells
+}
+
+// maxVotersOf returns the leader's max-voters. Without its response, it returns the highest that any node has
+// reported, because this node may be a non-voting one that lacks the setting.
+func maxVotersOf(leader uuid.UUID, answers map[uuid.UUID]Answer) (highest int) {
+	if a, ok := answers[leader]; ok {
+		return a.Placement.MaxVoters
+	}
+	for _, a := range answers {
+		highest = max(highest, a.Placement.MaxVoters)
+	}
+	return highest
 }
 
 // addPlacements adds the members' settings about votes, and marks the stand-bys.

@@ -47,3 +47,11 @@ func TestAStandByIsToldFromANodeThatIsJoining(t *testing.T) {
 		require.Equal(t, settings, Placement{MaxVoters: m.MaxVoters, Zone: m.FailureZone, NonVoting: m.NonVoting}, name)
 	}
 }
+
+func TestTheLeadersMaxVotersApplies(t *testing.T) {
+	t.Parallel()
+	leader, other := uuid.New(), uuid.New()
+	answers := map[uuid.UUID]Answer{leader: {}, other: {Status: Status{Placement: Placement{MaxVoters: 5}}}}
+	require.Zero(t, maxVotersOf(leader, answers))
+	require.Equal(t, 5, maxVotersOf(uuid.Nil, answers))
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/simnet"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
 	"github.com/oncelog/oncelog/internal/testkit/testlog"
+	"github.com/oncelog/oncelog/node/place"
 )
 
 func withThreeVotes(c *Config) { c.MaxVoters = 3 }
@@ -260,5 +261,38 @@ func TestClientsWriteToOtherNodesThanAFarCopy(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.EqualValues(t, 1, atFarCopy.Load(), "its first response tells the client")
+	})
+}
+
+func TestAFarCopyNeedsNoBackupsAndCannotFinishThem(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		c := aloneWith(t, place.Directory(t.TempDir()))
+		n := startAlone(t, c)
+		c.GossipAddr = n.GossipAddr()
+		far := startExtra(t, []*restartable{{Node: n, c: c}}, "far", "non-voting", withoutVote)
+		status := awaitBackup(t, n, func(b *oncelog.BackupStatus) bool { return b.CopiedEntry > 0 })
+		require.Empty(t, status.Warning)
+		require.True(t, n.isOnlyVoter())
+		require.False(t, far.isOnlyVoter() || far.mayLead())
+	})
+}
+
+func TestASlowLeaderHandsOverNextToAStandBy(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		voters := startCluster(t, withThreeVotes, withHandovers)
+		standBy := startExtra(t, voters, "n4", "stand-by", withThreeVotes)
+		slow, _ := leaderOf(t, voters)
+		trickle(t, standBy.Node, 100*time.Millisecond)
+		slow.faults.delay.Store(int64(slowWrite))
+		defer slow.faults.delay.Store(0)
+		view := awaitStatus(t, standBy.Node, func(c oncelog.Cluster) bool {
+			return c.Leader != "" && c.Leader != slow.c.Name && advises("The disk of "+slow.c.Name+" is slow")(c)
+		})
+		require.Empty(t, view.BrokenLinks)
+		require.True(t, view.Nodes[3].StandBy)
+		require.False(t, saysSlow(t, standBy.Node))
 	})
 }

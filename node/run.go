@@ -15,7 +15,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/consensus"
-	"github.com/oncelog/oncelog/node/internal/membership"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -146,8 +145,8 @@ func (n *Node) close() error {
 	}
 	moving, stopMoving := context.WithTimeout(context.Background(), delay+movingTimeout)
 	defer stopMoving()
-	// The leader moves the vote while the clients move, so this wait doesn't add to the others.
-	releasing, stopReleasing := context.WithTimeout(context.Background(), delay+membership.ReleaseTimeout)
+	begun := time.Now() // the leader moves the vote while the clients move, so the two waits don't add up
+	releasing, stopReleasing := context.WithCancel(context.Background())
 	defer stopReleasing()
 	closed := make(chan error, 1)
 	go func() {
@@ -157,7 +156,7 @@ func (n *Node) close() error {
 			n.api.Drain(moving)
 		}
 		n.cluster.WarnBeforeStop(ctx)
-		closed <- n.shutdown(ctx, func() { n.cluster.AwaitRelease(releasing) })
+		closed <- n.shutdown(ctx, func() { n.cluster.AwaitRelease(releasing, begun) })
 	}()
 	select {
 	case err := <-closed:

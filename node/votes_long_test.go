@@ -128,3 +128,20 @@ func TestAMemberIsForgottenAlthoughNoNodeLivesThatLong(t *testing.T) {
 		require.Equal(t, namesOfNodes(f.running()), f.voterNames())
 	})
 }
+
+// On overloaded machines, an election can take longer than a stopping node usually waits for a leader.
+func TestStoppingVotersStayThroughASlowElection(t *testing.T) {
+	inFleet(t, 6, func(c *Config) { c.MaxVoters = 3 }, func(t *testing.T, f *fleet) {
+		voters, others := f.roles()
+		// Statuses still arrive, but no leader can keep its lease.
+		for _, a := range voters {
+			for _, b := range voters {
+				f.network.Delay(a.c.Name, b.c.Name, 400*time.Millisecond)
+			}
+		}
+		time.AfterFunc(11*time.Second, f.network.Heal)
+		f.stop(voters...)
+		require.Equal(t, namesOfNodes(others), f.voterNames())
+		f.requireIntact()
+	})
+}

@@ -49,7 +49,10 @@ func (c *Cluster) Run(ctx context.Context) {
 				return
 			}
 			c.stepDownIfDamaged(ctx)
-			c.makeChanges(ctx, answers)
+			// Nodes that stop together have only seconds, so their votes don't wait for the next round.
+			for c.makeChanges(ctx, answers) {
+				answers = c.askAgain(ctx)
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -58,27 +61,36 @@ func (c *Cluster) Run(ctx context.Context) {
 
 // makeChanges makes the configuration changes that view.decide returns after a round, if this node leads. Each change
 // applies only to the configuration that it was decided for, and Raft accepts no further change until the last one
-// is committed.
+// is committed. It reports whether it has stopped early, because the round's responses are no longer fresh.
 //
 // Until the log accepts events (see [Guard]), makeChanges changes nothing. Another cluster may continue
 // instead, and need the new nodes.
-func (c *Cluster) makeChanges(ctx context.Context, answers map[uuid.UUID]Status) {
+func (c *Cluster) makeChanges(ctx context.Context, answers map[uuid.UUID]Status) (isUnfinished bool) {
 	_, err := c.Group.Leads()
 	leads := err == nil && c.Guard.MayAccept(oncelog.ErrUnavailable) == nil
 	v := c.gather(ctx, leads, answers)
 	if !leads {
 		c.released.Store(nil)
-		return
+		return false
 	}
-	// Nodes that stop together have only seconds. So with max-voters, a round makes changes while its responses are fresh.
+	defer c.release(v)
 	for begun := time.Now(); time.Since(begun) < statusTimeout; {
 		var at uint64
 		v.servers, at = c.Configuration()
+		// Without max-voters, there is no hurry, and a round makes one change.
 		if !c.makeChange(ctx, v, at) || v.maxVoters == 0 {
-			break
+			return false
 		}
 	}
-	c.release(v)
+	return true
+}
+
+// askAgain returns responses for makeChanges between two rounds.
+func (c *Cluster) askAgain(ctx context.Context) map[uuid.UUID]Status {
+	own := c.Status() // first, for the commit index from before the responses
+	answers := statuses(ctx, c.Client, c.present(), statusTimeout)
+	answers[c.Group.Self] = own
+	return answers
 }
 
 // makeChange makes the next change to the configuration at index at, and reports whether another change can follow.

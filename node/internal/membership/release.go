@@ -17,11 +17,14 @@ import (
 // A stand-by waits for that too, because the leader may be about to promote it.
 
 const (
-	// ReleaseTimeout limits the time from the beginning of a stop until the node no longer waits for its release.
-	ReleaseTimeout = 10 * time.Second
+	// releaseTimeout limits the time from the beginning of a stop until the node no longer waits for its release.
 	// leaderPatience ends that wait sooner if no leader responds.
+	releaseTimeout = 10 * time.Second
 	leaderPatience = 2 * time.Second
-	releasePoll    = 50 * time.Millisecond
+	// lastChance replaces both while the node's exit would cost the remaining members their majority. On overloaded
+	// machines, an election and nine changes can take longer than releaseTimeout. It's within the grace period too.
+	lastChance  = 20 * time.Second
+	releasePoll = 50 * time.Millisecond
 )
 
 // released returns the stopping members that can exit without taking away a vote that another member could have.
@@ -41,26 +44,44 @@ func (c *Cluster) release(v view) {
 	c.released.Store(new(MemberIDs(raft.Configuration{Servers: v.released()})))
 }
 
-// AwaitRelease waits until the leader has released this node, or ctx ends. Call it once this node's status says that
-// it's stopping. Without max-voters, it returns immediately.
-func (c *Cluster) AwaitRelease(ctx context.Context) {
+// AwaitRelease waits until the leader has released this node, until waiting is no longer worth it, or until ctx ends.
+// The node's status must have said since begun that it's stopping. Without max-voters, AwaitRelease returns immediately.
+func (c *Cluster) AwaitRelease(ctx context.Context, begun time.Time) {
 	if c.Placement.MaxVoters == 0 || c.Dir.Identity().Left || len(c.others()) == 0 {
 		return
 	}
-	defer c.warnOfLostMajority(context.WithoutCancel(ctx))
-	for heard := time.Now(); time.Since(heard) < leaderPatience; {
-		leader, err := c.askLeader(ctx)
-		if err == nil {
-			heard = time.Now()
+	defer c.warnOfLostMajority(ctx)
+	for heard := time.Now(); time.Since(begun) < lastChance && ctx.Err() == nil; sleep.For(ctx, releasePoll) {
+		if leader, err := c.askLeader(ctx); err == nil {
 			if leader.isDoneWith(c.Group.Self) {
 				return
 			}
+			heard = time.Now()
 		}
-		if !sleep.For(ctx, releasePoll) {
-			c.Logger.Warn("this node stops before the leader has released it; if it has a vote, that moves a few seconds later")
+		isOverdue := time.Since(begun) >= releaseTimeout || time.Since(heard) >= leaderPatience
+		if isOverdue && !isNeeded(c.Group.Self, c.Group.Voters(), c.AskMembers(ctx)) {
 			return
 		}
 	}
+}
+
+// isNeeded reports whether the members that stay can only get a majority with the help of a stopping voter.
+func isNeeded(stopping uuid.UUID, voters []uuid.UUID, answers map[uuid.UUID]Status) bool {
+	var staying, respondingVoters, stayingVoters int
+	for id, s := range answers {
+		stays, votes := !s.Stopping && !s.Placement.NonVoting, slices.Contains(voters, id)
+		if stays {
+			staying++
+		}
+		if votes {
+			respondingVoters++
+		}
+		if stays && votes {
+			stayingVoters++
+		}
+	}
+	canMoveVotes := respondingVoters > len(voters)/2 && staying > minVoters/2
+	return slices.Contains(voters, stopping) && canMoveVotes && stayingVoters <= len(voters)/2
 }
 
 // isDoneWith reports whether a stopping node has no reason to wait for the leader with this status.

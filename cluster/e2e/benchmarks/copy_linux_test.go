@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -93,11 +92,7 @@ func BenchmarkCopyUntilTheVote(b *testing.B) {
 		measure("now", large, now)
 		measure("earlier", large, releases.Last.Build(b))
 		measure("tenth", small, now)
-		to, began := filepath.Join(b.TempDir(), "copy"), time.Now()
-		script := `cp -r --reflink=never "$0/store" "$1" && sync -f "$1"`
-		require.NoError(b, exec.CommandContext(b.Context(), "sh", "-c", script, large.Nodes()[0].Dir(), to).Run())
-		note("cp-s", time.Since(began).Seconds())
-		require.NoError(b, os.RemoveAll(to))
+		note("cp-s", secondsToCopyStore(b, large.Nodes()[0]))
 	}
 	for unit, values := range figures {
 		fmt.Printf("%s: %.2f\n", unit, values)

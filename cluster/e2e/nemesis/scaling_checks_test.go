@@ -74,6 +74,28 @@ func (s *simulation) mayLoseDisk(*cluster.Node) bool {
 	return true
 }
 
+func hasVote(m oncelog.Member) bool { return m.Role == oncelog.Leader || m.Role == oncelog.Follower }
+
+// isCurrent reports whether a member is a replica, and not an earlier node with its name.
+func (s *simulation) isCurrent(m oncelog.Member) bool {
+	n := s.nodes.Node(m.Name)
+	return s.isReplica(n) && idOf(n) == m.ID
+}
+
+// checkVoters returns an error unless all voters are replicas, and all replicas are ready.
+func (s *simulation) checkVoters(ctx context.Context) error {
+	view, err := s.leader().Client().Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range view.Nodes {
+		if hasVote(m) && !s.isCurrent(m) {
+			return fmt.Errorf("%s still votes, with the id %s", m.Name, m.ID)
+		}
+	}
+	return s.checkReady(ctx)
+}
+
 // checkPlacement returns an error unless the members are exactly the replicas, and the right number of them vote,
 // spread over the zones.
 func (s *simulation) checkPlacement(ctx context.Context) error {
@@ -88,9 +110,9 @@ func (s *simulation) checkPlacement(ctx context.Context) error {
 		switch {
 		case m.Status == oncelog.Left && !s.fleet.votes.mayBeMember(m.ID): // only gossip remembers it
 			continue
-		case !s.isReplica(n) || idOf(n) != m.ID:
+		case !s.isCurrent(m):
 			return fmt.Errorf("%s is still a member, with the id %s", m.Name, m.ID)
-		case m.Role == oncelog.Leader || m.Role == oncelog.Follower:
+		case hasVote(m):
 			votesIn[n.Zone()]++
 		default:
 			standByIn[n.Zone()] = true

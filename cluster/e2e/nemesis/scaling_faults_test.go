@@ -12,7 +12,8 @@ import (
 )
 
 var (
-	scaleFault = simulatedFault{"scale", (*simulation).scale, nil}
+	scaleFault  = simulatedFault{"scale", (*simulation).scale, nil}
+	changeFault = simulatedFault{"leader dies during a change", (*simulation).crashDuringChange, nil}
 
 	// plainFleetFaults could also hit a fixed cluster.
 	plainFleetFaults = []simulatedFault{
@@ -37,7 +38,7 @@ var (
 		{"machine vanishes, and is replaced", (*simulation).vanishForever, nil},
 		{"lose a zone", (*simulation).loseZone, hasZones},
 		{"stop next to a bare majority", (*simulation).stopInBareMajority, nil},
-		{"leader dies during a change", (*simulation).crashDuringChange, nil},
+		{"leader dies while five voters become three", (*simulation).crashDuringDemotion, mayHaveFiveVoters},
 		{"empty disk", (*simulation).emptyDisk, (*simulation).mayLoseDisk},
 		{"rolled-back disk", (*simulation).rollBack, (*simulation).mayLoseDisk},
 		{"retired disk returns", (*simulation).bringBack, hasRoomFor(1)},
@@ -49,11 +50,14 @@ func hasRoomFor(count int) func(*simulation, *cluster.Node) bool {
 	return func(s *simulation, _ *cluster.Node) bool { return len(s.replicas)+count <= maxReplicas }
 }
 
+func mayHaveFiveVoters(s *simulation, _ *cluster.Node) bool { return s.plan.maxVoters >= 5 }
+
 func hasZones(s *simulation, _ *cluster.Node) bool { return len(s.plan.zones) > 0 }
 
 // scale changes the number of replicas, whatever state the cluster is in.
-func (s *simulation) scale(*cluster.Node) {
-	size := oneOf(s.random, s.plan.fleetSizes...)
+func (s *simulation) scale(*cluster.Node) { s.scaleTo(oneOf(s.random, s.plan.fleetSizes...)) }
+
+func (s *simulation) scaleTo(size int) {
 	s.note("  from %d to %d", len(s.replicas), size)
 	if size >= len(s.replicas) {
 		s.grow(size - len(s.replicas))
@@ -64,7 +68,7 @@ func (s *simulation) scale(*cluster.Node) {
 
 // scaleDownAndCrash stops all but three replicas of a healthy cluster at the same time. Those must survive one more crash.
 func (s *simulation) scaleDownAndCrash(*cluster.Node) {
-	s.settle()
+	s.settleVotes()
 	s.retire(pick(s.random, len(s.replicas)-minReplicas, s.replicas)...)
 	s.fleet.stops.Wait()
 	s.requireAccepted(s.replicas, len(s.replicas))
@@ -96,7 +100,7 @@ func (s *simulation) cutOff(group []*cluster.Node) {
 
 // deploy replaces the oldest replicas of a healthy cluster, each as soon as its successor is ready.
 func (s *simulation) deploy(*cluster.Node) {
-	s.settle()
+	s.settleVotes()
 	for range 3 {
 		if len(s.grow(1)) == 0 {
 			break
@@ -172,27 +176,50 @@ func (s *simulation) crashDuringChange(*cluster.Node) {
 	} else {
 		s.beginStop(oneOf(s.random, s.voters()...))
 	}
+	p, ok := s.awaitProposal(func(p proposal) bool { return p.command != "AddNonvoter" && s.random.IntN(3) > 0 })
+	if ok {
+		s.cutOffProposal(p, oneOf(s.random, s.subjectOf(p), pick(s.random, s.random.IntN(3), s.replicas)))
+	}
+}
+
+// crashDuringDemotion stops one of five voters, so that a running one loses its vote too. Only that node hears of it
+// before the leader dies. The other two then need its vote, but it has the longer log.
+func (s *simulation) crashDuringDemotion(*cluster.Node) {
+	s.settle()
+	s.scaleTo(5)
+	s.settleVotes()
+	time.Sleep(5 * time.Second) // until the new replicas have votes
+	stopping := s.anyNode()
+	s.beginStop(stopping)
+	p, ok := s.awaitProposal(func(p proposal) bool { return p.command == "DemoteVoter" && p.subject != idOf(stopping) })
+	if ok {
+		s.cutOffProposal(p, s.subjectOf(p))
+	}
+}
+
+// awaitProposal returns at the moment of a suitable proposal, or gives up after a few seconds.
+func (s *simulation) awaitProposal(isSuitable func(proposal) bool) (_ proposal, ok bool) {
 	timeout := time.After(8 * time.Second)
 	for {
 		select {
 		case <-timeout:
-			return
+			return proposal{}, false
 		case p := <-s.fleet.votes.proposals:
-			if p.command != "AddNonvoter" && s.random.IntN(3) > 0 {
-				s.cutOffProposal(p)
-				return
+			if isSuitable(p) {
+				return p, true
 			}
 		}
 	}
 }
 
-// cutOffProposal must be called at the moment of the proposal, before it can arrive anywhere.
-func (s *simulation) cutOffProposal(p proposal) {
+// subjectOf returns the replica that a proposal is about, or none.
+func (s *simulation) subjectOf(p proposal) []*cluster.Node {
+	return slices.DeleteFunc(slices.Clone(s.replicas), func(n *cluster.Node) bool { return idOf(n) != p.subject })
+}
+
+// cutOffProposal lets a proposal only reach some nodes, and ends its leader. Call it before any time has passed.
+func (s *simulation) cutOffProposal(p proposal, informed []*cluster.Node) {
 	leader := s.nodes.Node(p.leader)
-	informed := pick(s.random, s.random.IntN(3), s.peers(leader))
-	if s.random.IntN(2) == 0 {
-		informed = slices.DeleteFunc(s.peers(leader), func(n *cluster.Node) bool { return idOf(n) != p.subject })
-	}
 	s.note("  %s %s only reaches %v, and %s dies", p.command, p.subject, informed, leader)
 	for _, n := range without(s.others(leader), informed...) {
 		s.silence(leader, n)

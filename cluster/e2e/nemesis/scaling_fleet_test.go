@@ -197,6 +197,13 @@ func (s *simulation) settle() {
 	s.awaitReplicas("all replicas to be ready", s.checkReady)
 }
 
+// settleVotes is like settle, but also waits until only replicas vote. A stand-by stays ready when a voter vanishes.
+func (s *simulation) settleVotes() {
+	s.t.Helper()
+	s.settle()
+	s.awaitReplicas("only replicas to vote", s.checkVoters)
+}
+
 // awaitReplicas keeps all replicas running until a condition is met.
 func (s *simulation) awaitReplicas(what string, condition func(context.Context) error) {
 	s.t.Helper()

@@ -66,6 +66,10 @@ func scalingPlan(seed uint64) plan {
 	p.size.extraErasePause = 20 * time.Second // each erasure has all replicas rewrite files, and the client search them
 	p.faults = append(pick(random, 2+random.IntN(3), plainFleetFaults), pick(random, 2+random.IntN(3), fleetFaults)...)
 	p.faults = append(p.faults, scaleFault, scaleFault)
+	// The nodes only disagree about the voters for a moment, which chance alone would rarely hit.
+	if random.IntN(2) == 0 {
+		p.faults = append(p.faults, changeFault, changeFault, changeFault)
+	}
 	return p
 }
 

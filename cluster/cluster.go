@@ -140,13 +140,20 @@ func (c *Cluster) Close() (err error) {
 	// Close the idle connections of http.DefaultClient, as httptest.Server.Close does. Otherwise,
 	// each node would wait for further requests on them.
 	http.DefaultClient.CloseIdleConnections()
-	for _, n := range slices.Concat(c.Nodes(), c.Retired()) {
+	nodes, atATime := slices.Concat(c.Nodes(), c.Retired()), 1
+	// With max-voters, which a file may set too, the nodes only keep their votes if they stop together.
+	if c.options.MaxVoters > 0 || c.options.Config != "" {
+		atATime = len(nodes)
+	}
+	for group := range slices.Chunk(nodes, atATime) {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-		err = errors.Join(err, n.Stop(ctx))
+		err = errors.Join(err, stopTogether(ctx, group))
 		cancel()
+	}
+	for _, n := range nodes {
 		n.client.Close()
 	}
-	for _, p := range proxiesOf(slices.Concat(c.Nodes(), c.Retired())) {
+	for _, p := range proxiesOf(nodes) {
 		err = errors.Join(err, p.Close())
 	}
 	free.release(c)

@@ -66,6 +66,10 @@ func (c *Cluster) Retire(ctx context.Context, nodes ...*Node) error {
 	if err := c.takeOut(nodes); err != nil {
 		return err
 	}
+	return stopTogether(ctx, nodes)
+}
+
+func stopTogether(ctx context.Context, nodes []*Node) error {
 	errs := make([]error, len(nodes))
 	var stopping sync.WaitGroup
 	for i, n := range nodes {

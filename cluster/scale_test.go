@@ -4,8 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/node"
 )
 
 func TestADirectoryRemembersAddedAndRetiredNodes(t *testing.T) {
@@ -47,4 +51,18 @@ func TestAnAddedNodeTakesOverTheHTTPPortOfARetiredOne(t *testing.T) {
 	require.Equal(t, seat{index: 3, api: 3}, c.nextSeat())
 	require.NoError(t, c.Retire(t.Context(), c.Node("n2")))
 	require.Equal(t, seat{index: 3, api: 1}, c.nextSeat())
+}
+
+func TestClosingAClusterMovesNoVotes(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	c, err := StartInProcess(t.Context(), Options{Dir: t.TempDir(), Nodes: 5, MaxVoters: 5, RaftProfile: node.RaftSlow, Timeout: 2 * time.Minute})
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	for _, n := range c.Nodes() {
+		output, err := os.ReadFile(n.LogPath())
+		require.NoError(t, err)
+		require.Contains(t, string(output), "initial configuration")
+		require.NotContains(t, string(output), "DemoteVoter")
+	}
 }

@@ -78,7 +78,7 @@ const leavingPause = 15 * time.Second
 func (n *Node) pause(ctx context.Context, _ struct{}) (r membership.Paused, err error) {
 	ctx, cancel := context.WithTimeout(ctx, membership.PauseTimeout)
 	defer cancel()
-	n.cluster.ExpectRemoval()
+	n.cluster.ExpectRemoval(leavingPause)
 	r.PendingBytes = n.proposer.Pause(ctx, leavingPause)
 	return r, nil
 }

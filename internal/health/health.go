@@ -261,7 +261,7 @@ func adviceWithoutLeader(f *oncelog.Frame, silent []oncelog.Member) string {
 	}
 	switch {
 	case missing <= 0:
-		return "What is stored is safe. The nodes are choosing a leader."
+		return sentences("What is stored is safe. The nodes are choosing a leader.", adviceForOutdatedVoters(f, "If that takes long,"))
 	case missing > len(others) && len(replaced) == 0:
 		return "What is stored is safe."
 	case missing > len(others):

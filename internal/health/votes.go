@@ -54,10 +54,10 @@ func withAbsent(h oncelog.Health, absent []oncelog.Member) oncelog.Health {
 	if len(absent) == 0 || h.Tone == oncelog.Bad {
 		return h
 	}
-	advice := fmt.Sprintf("%s without a vote don't respond. Only erasures wait for them, until they return or are forgotten.",
+	advice := fmt.Sprintf("%s without a vote don't respond. Only erasures wait for them, until they return or are removed.",
 		english.Count(len(absent), "node"))
 	if len(absent) == 1 {
-		advice = absent[0].Name + " doesn't respond, but has no vote. Only erasures wait for it, until it returns or is forgotten."
+		advice = absent[0].Name + " doesn't respond, but has no vote. Only erasures wait for it, until it returns or is removed."
 	}
 	if _, failed := partition(absent, hasNoProblem); len(failed) > 0 {
 		advice = sentences(advice, fmt.Sprintf("%s: %s.", failed[0].Name, failed[0].Problem))
@@ -98,6 +98,12 @@ func adviceForLostVotes(f *oncelog.Frame) string {
 	}
 	const advice = `Votes can't move without a leader, so other nodes don't help. ` +
 		`If these voters are permanently lost, follow docs/recovery.md, "A lost majority".`
+	return sentences(advice, adviceForOutdatedVoters(f, "But first"))
+}
+
+// adviceForOutdatedVoters points to a node with newer data, because the votes may have moved while this node was down.
+func adviceForOutdatedVoters(f *oncelog.Frame, when string) string {
+	c := &f.Cluster
 	var own, newest oncelog.Member
 	for _, m := range c.Nodes {
 		if m.SeenAt.Before(f.At) {
@@ -111,11 +117,10 @@ func adviceForLostVotes(f *oncelog.Frame) string {
 		}
 	}
 	if c.MaxVoters == 0 || newest.AppliedIndex <= own.AppliedIndex {
-		return advice
+		return ""
 	}
-	// The votes may have moved while this node was down.
-	return sentences(advice, fmt.Sprintf("But first ask %s, which has newer data, and may name other voters: oncelog status --targets %s",
-		newest.Name, newest.HTTPAddr))
+	return fmt.Sprintf("%s ask %s, which has newer data, and may name other voters: oncelog status --targets %s",
+		when, newest.Name, newest.HTTPAddr)
 }
 
 // adviceForMaxVoters names the nodes whose setting max-voters differs from the leader's. A non-voting node's setting

@@ -56,7 +56,7 @@ func TestTheHealthOfAClusterWhoseVotesMove(t *testing.T) {
 		"a stand-by has failed": {
 			func(c *oncelog.Cluster) { silence(c, 3); c.Nodes[3].Problem = "it broke" },
 			oncelog.Good, bare,
-			upToDate + " n4 doesn't respond, but has no vote. Only erasures wait for it, until it returns or is forgotten. n4: it broke.",
+			upToDate + " n4 doesn't respond, but has no vote. Only erasures wait for it, until it returns or is removed. n4: it broke.",
 		},
 		"a deployment has replaced the secret, the certificate and 30 replicas": {
 			func(c *oncelog.Cluster) {
@@ -66,7 +66,7 @@ func TestTheHealthOfAClusterWhoseVotesMove(t *testing.T) {
 				}
 			},
 			oncelog.Good, well,
-			upToDate + " 30 nodes without a vote don't respond. Only erasures wait for them, until they return or are forgotten.",
+			upToDate + " 30 nodes without a vote don't respond. Only erasures wait for them, until they return or are removed.",
 		},
 		"a voter is silent": {
 			func(c *oncelog.Cluster) { silence(c, 1) },
@@ -85,6 +85,11 @@ func TestTheHealthOfAClusterWhoseVotesMove(t *testing.T) {
 		"this node may have missed the last votes": {
 			func(c *oncelog.Cluster) { silence(c, 1, 2); c.Leader, c.Nodes[3].AppliedIndex = "", 9 },
 			oncelog.Bad, lost, noLeader + " But first ask n4, which has newer data, and may name other voters: oncelog status --targets h:4",
+		},
+		"this node takes outdated voters for a majority": {
+			func(c *oncelog.Cluster) { silence(c, 1); c.Leader, c.Nodes[3].AppliedIndex = "", 9 },
+			oncelog.Bad, "2 of 3 voters, 1 stand-by, no leader, nothing can be stored.", "What is stored is safe. The nodes are choosing a leader. " +
+				"If that takes long, ask n4, which has newer data, and may name other voters: oncelog status --targets h:4",
 		},
 		"the settings differ": {
 			func(c *oncelog.Cluster) { c.Nodes[3].MaxVoters = 5 },

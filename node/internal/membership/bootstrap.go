@@ -129,7 +129,7 @@ func hesitation(g *gossip.Gossip) string {
 		return waiting
 	}
 	return fmt.Sprintf("a response from %v, which may belong to an existing cluster; "+
-		"for a new cluster, join must only list nodes that run", silent)
+		"for a new cluster, join must only list nodes that run with the same secret", silent)
 }
 
 // clusterAmong returns what a new node waits for if one of the members has a cluster, even one that has failed, or "".

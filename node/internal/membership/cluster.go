@@ -74,8 +74,10 @@ type Cluster struct {
 	// These are for the status. Run replaces their values, and never modifies them.
 	absent               atomic.Pointer[map[uuid.UUID]Absence]
 	released, turnedAway atomic.Pointer[[]uuid.UUID]
-	// wasReady is set once CheckVote has accepted this node's role. isLeaving is set by ExpectRemoval.
-	wasReady, isLeaving atomic.Bool
+	// wasReady is set once CheckVote has accepted this node's role.
+	wasReady atomic.Bool
+	// leavingUntil is set by ExpectRemoval, or nil.
+	leavingUntil atomic.Pointer[time.Time]
 	// suspectedAt is when watchLog first suspected a loss, or zero. Only Ask uses it.
 	suspectedAt time.Time
 

@@ -179,9 +179,6 @@ func mayLeave(target raft.Server, remaining quorum, responds, force bool) string
 		return fmt.Sprintf("without %s, %d of the other %d voters would be up to date, and %d are needed: "+
 			"start the others first, or wait until they have caught up",
 			name, remaining.healthy, remaining.voters, remaining.majority())
-	case !responds && !force && target.Suffrage != raft.Voter:
-		return fmt.Sprintf("%s does not answer, and has no vote: wait until it's forgotten (see the setting forget-after), "+
-			"or remove it with --force", name)
 	case !responds && !force:
 		return fmt.Sprintf("%s does not answer: if it is only down, start it and retry; "+
 			"if it is permanently lost, start a new node with the same name to replace it, or remove it with --force",

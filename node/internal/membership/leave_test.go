@@ -35,7 +35,7 @@ func TestMayLeave(t *testing.T) {
 		"a dead node, by force":          {voter, quorum{2, 2}, false, true, ""},
 		"a nonvoter":                     {nonvoter, quorum{3, 2}, true, false, ""},
 		"a nonvoter, without a majority": {nonvoter, quorum{3, 1}, true, false, ""},
-		"a dead nonvoter":                {nonvoter, quorum{3, 3}, false, false, "does not answer, and has no vote"},
+		"a dead nonvoter":                {nonvoter, quorum{3, 3}, false, false, "does not answer"},
 		"a dead nonvoter, by force":      {nonvoter, quorum{3, 3}, false, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -40,8 +40,16 @@ var (
 	errForgottenWhileRunning = fmt.Errorf("%w; start it again, and it will delete its files and join as a new node", ErrForgotten)
 )
 
-// ExpectRemoval records that someone is removing this running node on purpose, so that it won't rejoin.
-func (c *Cluster) ExpectRemoval() { c.isLeaving.Store(true) }
+// ExpectRemoval records that someone is removing this running node on purpose, so that it won't rejoin. That only
+// holds for a while, because the removal may still be refused.
+func (c *Cluster) ExpectRemoval(within time.Duration) {
+	c.leavingUntil.Store(new(time.Now().Add(within)))
+}
+
+func (c *Cluster) isLeaving() bool {
+	until := c.leavingUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
 
 // hasDeparted reports whether a node is among the last ones that were removed.
 func (c *Cluster) hasDeparted(id uuid.UUID) bool {

@@ -48,7 +48,7 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 func (c *Cluster) leaveIfRemoved(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
 	own := c.Dir.Identity()
 	isRemoved := wasRemoved(own, c.Group.Store.Applied().Term, answers)
-	if c.MayRejoin && !c.isLeaving.Load() && (isRemoved || isTurnedAway(own, answers)) {
+	if c.MayRejoin && !c.isLeaving() && (isRemoved || isTurnedAway(own, answers)) {
 		return false, errForgottenWhileRunning // the directory stays as it is, for the next start
 	}
 	if isRemoved {

@@ -71,7 +71,7 @@ func TestStatusLeavesOutReplicasThatWereScaledAway(t *testing.T) {
 	require.Equal(t, `3 of 3 voters, 1 stand-by, 1 non-voting node, n3 leads, the cluster survives 1
 failure.
 All nodes are up to date. 40 nodes without a vote don't respond. Only erasures
-wait for them, until they return or are forgotten.
+wait for them, until they return or are removed.
 
 node  role        state       API             entry
 n2    follower    up to date  10.0.0.2:8080  53,926

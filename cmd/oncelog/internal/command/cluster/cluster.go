@@ -35,6 +35,8 @@ Node n1 uses the given ports, n2 the next ones, and so on. Each node writes its
 output to a file in the data directory, such as n1.log. If the directory already
 has data, the nodes continue with it. Without --config, the nodes keep the
 fields of "oncelog sample" as columns, and at the prompt, up to five nodes vote.
+Once you have added or retired nodes there, the directory decides which nodes
+start, instead of --nodes.
 
 If you type it into a terminal, or add --interactive, it reads commands:
 
@@ -165,7 +167,7 @@ func printFailure(c *console.Console, f cluster.Failure) {
 	}
 }
 
-// closeCluster stops the nodes one after the other.
+// closeCluster stops the nodes.
 func closeCluster(c *console.Console, nodes *cluster.Cluster) error {
 	c.Say("stopping the nodes")
 	if err := nodes.Close(); err != nil {

@@ -102,7 +102,8 @@ func TestTwoClustersThatShouldBeOneReportEachOther(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		first := startCluster(t)
-		second := startCluster(t, func(c *Config) { c.Name += "b" })
+		var output testlog.Buffer
+		second := startCluster(t, func(c *Config) { c.Name, c.Logger = c.Name+"b", slog.New(slog.NewTextHandler(&output, nil)) })
 		restartWith := func(join ...string) {
 			require.NoError(t, second[0].Close())
 			second[0].c.Join = join
@@ -117,6 +118,7 @@ func TestTwoClustersThatShouldBeOneReportEachOther(t *testing.T) {
 			})
 			requireStored(t, n.Node, n.c.Name)
 		}
+		require.Equal(t, len(second), strings.Count(output.String(), "two logs accept events"))
 
 		restartWith(second[1].GossipAddr())
 		for _, n := range all {

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -55,7 +56,11 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	o := cluster.Options{
 		Nodes: c.settings.nodes, Dir: t.TempDir(), Timeout: timeout, Configure: c.configure,
 		SlowHandover: c.settings.slowHandover, MaxVoters: c.settings.maxVoters, Zones: c.settings.zones,
-		OnFailure: func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
+		OnFailure: func(f cluster.Failure) {
+			if !errors.Is(f.Err, node.ErrForgotten) { // Heal restarts such a node
+				t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err)
+			}
+		},
 	}
 	if isInBubble() {
 		c.startInMemory(o)
@@ -101,8 +106,8 @@ func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes.Nodes()) }
 func (c *Cluster) Leader() *Node {
 	c.t.Helper()
 	if !c.hasMajority() {
-		c.t.Fatalf("clustertest: there is no leader with %d of %d nodes running and connected; call Restart or Heal first",
-			len(c.connected()), len(c.Nodes()))
+		c.t.Fatalf("clustertest: there is no leader with %d of %d nodes running and connected; call Restart or Heal first%s",
+			len(c.connected()), len(c.Nodes()), c.hintAboutVotes())
 	}
 	leader, err := c.nodes.LeaderAmong(c.ctx, c.connected()...)
 	c.must(err)

@@ -2,8 +2,11 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
+
+	"github.com/oncelog/oncelog/node"
 )
 
 // slowDelay is what [Cluster.Slow] adds to each direction.
@@ -65,7 +68,12 @@ func (c *Cluster) Heal() {
 	c.network.Heal()
 	clear(c.isolated)
 	clear(c.slow)
-	c.must(c.nodes.Start(c.ctx))
+	err := c.nodes.Start(c.ctx)
+	// A node that was forgotten while it was isolated stops now, and rejoins at its next start.
+	if slices.ContainsFunc(c.Nodes(), func(n *Node) bool { return errors.Is(n.Err(), node.ErrForgotten) }) {
+		err = c.nodes.Start(c.ctx)
+	}
+	c.must(err)
 }
 
 // LoseNextReply lets the next request that publishes or refunds events succeed, but its client never hears of that.

@@ -2,11 +2,13 @@ package clustertest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 )
 
 // Add starts count more nodes at the same time, with new names and empty directories, and returns them. Each has its
-// own service, if the cluster was started [WithService]. Add waits until they are ready, so it needs a majority.
+// own service, if the cluster was started [WithService]. Add waits until they are ready, so it needs a majority. They
+// get their votes up to 5 s later.
 //
 // Clients that you have created before don't know the new nodes.
 func (c *Cluster) Add(count int) []*Node {
@@ -51,4 +53,16 @@ func (c *Cluster) Voters() []*Node {
 	names := c.nodes.Voters(c.ctx, c.Leader())
 	all := slices.Concat(c.nodes.Retired(), c.nodes.Nodes())
 	return slices.DeleteFunc(all, func(n *Node) bool { return !slices.Contains(names, n.Name()) })
+}
+
+// hintAboutVotes explains a lost majority that the number of running nodes doesn't, or returns "".
+func (c *Cluster) hintAboutVotes() string {
+	voters := c.nodes.Voters(c.ctx, c.connected()...)
+	switch {
+	case slices.ContainsFunc(c.nodes.Retired(), func(n *Node) bool { return slices.Contains(voters, n.Name()) }):
+		return fmt.Sprintf("; the voters %v include retired nodes, so use WithMaxVoters, and call Add before Retire to keep three nodes", voters)
+	case len(voters) > 0 && len(voters) < len(c.Nodes()):
+		return fmt.Sprintf("; only %v vote", voters)
+	}
+	return ""
 }

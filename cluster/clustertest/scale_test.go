@@ -119,3 +119,17 @@ func TestMistakesInScalingFailATest(t *testing.T) {
 		})
 	}
 }
+
+func TestHealRestartsANodeThatWasForgottenWhileItWasIsolated(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.WithMaxVoters(3),
+			clustertest.WithConfig(func(c *node.Config) { c.ForgetAfter = 10 * time.Second }))
+		standBy := c.Add(1)[0]
+		c.Isolate(standBy)
+		time.Sleep(25 * time.Second)
+		c.Heal()
+		require.Equal(t, 2, standBy.Runs())
+	})
+}

@@ -188,7 +188,7 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 	}
 	// Too many is wrong, too: different subsets of the nodes could each form a cluster.
 	if len(nodes) != c.Expect {
-		remedy := "start the missing ones, or check join"
+		remedy := "correct join if a cluster already exists, and otherwise start the missing ones"
 		if len(nodes) > c.Expect {
 			remedy = "stop the extra ones and take them out of join until the cluster exists, " +
 				"or start them without bootstrap-expect"

@@ -59,7 +59,7 @@ const (
 	promote        changeKind = "give it a vote, since it has caught up"
 	removeReplaced changeKind = "remove it, since it was replaced"
 	readdress      changeKind = "note its new address"
-	demote         changeKind = "take its vote, which the others don't need"
+	demote         changeKind = "take its vote, since it's silent or stopping, or others are preferred"
 	forget         changeKind = "remove it, since it has no vote and has been silent for too long"
 	handOver       changeKind = "hand over leadership, so that the next leader can take this node's vote"
 )

@@ -68,6 +68,8 @@ type Monitor struct {
 	returning map[uuid.UUID]bool
 	// outageDue is when tellOutage logs next, or zero while there is a leader.
 	outageDue time.Time
+	// hasSecondLog is set while tellSecondLog has nothing new to say.
+	hasSecondLog bool
 
 	// asked makes Run contact the nodes immediately.
 	asked chan struct{}
@@ -147,6 +149,7 @@ func (m *Monitor) look(ctx context.Context) time.Duration {
 	f.Cluster.Health = health.Of(f)
 	m.tell(changes)
 	m.tellOutage(f)
+	m.tellSecondLog(f.Cluster.SecondLog)
 	m.publish(f, began, answers, changes)
 
 	untilNext := membership.UntilNext(interval)
@@ -236,6 +239,14 @@ func (m *Monitor) tell(changes []oncelog.Change) {
 			m.Logger.Info("leader changed", attributesOf(&c)...)
 		}
 	}
+}
+
+// tellSecondLog logs a warning about another log once, because an embedded node may have no API to show it.
+func (m *Monitor) tellSecondLog(warning string) {
+	if warning != "" && !m.hasSecondLog {
+		m.Logger.Error("two logs accept events that should be in one", "other", warning)
+	}
+	m.hasSecondLog = warning != ""
 }
 
 // tellOutage logs which voters a cluster without a leader needs. If the votes move, nobody else can know that, and

@@ -261,6 +261,8 @@ func (n *agingNode) Propose(_ context.Context, operations ...raftfsm.Operation) 
 func (*agingNode) CatchUp(context.Context) error { return nil }
 func (*agingNode) Members() map[uuid.UUID]string { return map[uuid.UUID]string{agingSelf: "n1"} }
 
+func (*agingNode) Absent() map[uuid.UUID]oncelog.Member { return nil }
+
 func (*agingNode) Answers() map[uuid.UUID]membership.Answer {
 	return make(map[uuid.UUID]membership.Answer)
 }

@@ -19,6 +19,9 @@ func (s *session) add(ctx context.Context) error {
 		return err
 	}
 	n, err := s.nodes.Add()
+	if errors.Is(err, cluster.ErrPortInUse) {
+		return clusterError("", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -89,7 +92,7 @@ func (s *session) retire(ctx context.Context, n *cluster.Node) error {
 	voters := s.nodes.Voters(ctx, others...)
 	s.printVoters(voters)
 	if slices.Contains(voters, n.Name()) {
-		s.console.Print("%s keeps its vote until another node can take it, which needs the setting max-voters", n.Name())
+		s.console.Print("%s still has its vote; with max-voters, a running node takes it over in a few seconds", n.Name())
 	}
 	return nil
 }

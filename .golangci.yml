@@ -169,6 +169,7 @@ linters:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
             - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/health
             - github.com/oncelog/oncelog/internal/ruleset
             - github.com/oncelog/oncelog/internal/shellwords
             - github.com/oncelog/oncelog/internal/sleep

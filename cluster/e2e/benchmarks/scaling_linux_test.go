@@ -61,7 +61,9 @@ func longestPause(b *testing.B, n *cluster.Node, work func()) float64 {
 		for sleep.For(ctx, time.Millisecond) {
 			began := time.Now()
 			_, err := n.Client().Publish(b.Context(), rig.Event("pause", fmt.Sprint(began.UnixNano())))
-			assert.NoError(b, err)
+			if !assert.NoError(b, err) {
+				return
+			}
 			longest = max(longest, time.Since(began))
 		}
 	})

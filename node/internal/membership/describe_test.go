@@ -44,7 +44,8 @@ func TestAStandByIsToldFromANodeThatIsJoining(t *testing.T) {
 		m := &view.Nodes[0]
 		require.Equal(t, test.want, m.RoleText(), name)
 		require.Equal(t, test.want == "stand-by", m.StandBy, name)
-		require.Equal(t, settings, Placement{MaxVoters: m.MaxVoters, Zone: m.FailureZone, NonVoting: m.NonVoting}, name)
+		shown := Placement{MaxVoters: m.MaxVoters, Zone: m.FailureZone, NonVoting: m.NonVoting}
+		require.Equal(t, settings, shown, name)
 	}
 }
 

@@ -33,7 +33,9 @@ const eligibleAfter = 4 * time.Second
 func startFleet(b *testing.B, replicas int, links bool) *subject {
 	options := cluster.Options{Nodes: min(replicas, 5), MaxVoters: 5, Links: links, Timeout: rig.Patience, Dir: b.TempDir()}
 	s := startSubjectWith(b, nodetest.Program(b), options)
-	s.addReplicas(b, replicas-options.Nodes)
+	if replicas > options.Nodes {
+		s.addReplicas(b, replicas-options.Nodes)
+	}
 	time.Sleep(eligibleAfter)
 	return s
 }

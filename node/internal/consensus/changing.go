@@ -49,7 +49,7 @@ const standInTimeouts = 2
 // standIn makes this node stand for election without a vote of its own, if its demotion or removal may have reached
 // nobody else. The others may then need its vote, but can't get it, because its log is longer.
 //
-// The sign is a request from a candidate with a shorter log, because a candidate only asks those that it takes for
+// The sign is a request from a candidate with a shorter log, because a candidate only asks the nodes that it takes for
 // voters. Raft doesn't count this node's own vote. If it wins, it commits the change, and steps down.
 func (t *raftTransport) standIn(ctx context.Context, request *raft.RequestPreVoteRequest) {
 	g := t.group

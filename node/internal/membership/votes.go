@@ -79,7 +79,7 @@ func (v view) wantedVoters() map[raft.ServerID]bool {
 	for _, s := range kept {
 		wanted[s.ID] = true
 	}
-	// Voters without a successor keep their votes, up to the floor. Those that were heard last return most likely.
+	// Voters without a successor keep their votes, up to the floor. Recently heard voters are the likeliest to return.
 	slices.SortStableFunc(spare, func(a, b raft.Server) int {
 		p, q := v.peers[a.ID], v.peers[b.ID]
 		return cmp.Or(cmp.Compare(p.silence, q.silence), trueFirst(q.isNonVoting, p.isNonVoting))

@@ -58,20 +58,19 @@ func (s *subject) addReplicas(b *testing.B, count int) (added []*cluster.Node) {
 func longestPause(b *testing.B, n *cluster.Node, work func()) float64 {
 	ctx, cancel := context.WithCancel(b.Context())
 	var longest time.Duration
+	var err error
 	var load sync.WaitGroup
 	load.Go(func() {
-		for sleep.For(ctx, time.Millisecond) {
+		for err == nil && sleep.For(ctx, time.Millisecond) {
 			began := time.Now()
-			_, err := n.Client().Publish(b.Context(), rig.Event("pause", fmt.Sprint(began.UnixNano())))
-			if !assert.NoError(b, err) {
-				return
-			}
+			_, err = n.Client().Publish(b.Context(), rig.Event("pause", fmt.Sprint(began.UnixNano())))
 			longest = max(longest, time.Since(began))
 		}
 	})
 	work()
 	cancel()
 	load.Wait()
+	require.NoError(b, err)
 	return longest.Seconds() * 1000
 }
 

@@ -70,7 +70,8 @@ func TestPodsAreRestricted(t *testing.T) {
 	a := readAutoscaled(t)
 	for _, pod := range []*corev1.PodTemplateSpec{
 		&m.set.Spec.Template, &m.nightly.Spec.JobTemplate.Spec.Template, &m.restore.Spec.Template,
-		&a.deployment.Spec.Template, {ObjectMeta: a.restore.ObjectMeta, Spec: a.restore.Spec},
+		&a.deployment.Spec.Template,
+		{ObjectMeta: a.restore.ObjectMeta, Spec: a.restore.Spec},
 	} {
 		result := policy.AggregateCheckResults(checks.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec))
 		require.True(t, result.Allowed, result.ForbiddenDetail())

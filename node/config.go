@@ -82,7 +82,7 @@ type Config struct {
 	// Join lists gossip addresses of other nodes.
 	Join []string
 	// MaxVoters is 3, 5 or 7 for a cluster whose members come and go; 5 is recommended. The votes then move from
-	// members that stop or fall silent to those that run. Further members are stand-bys: they have all events and
+	// members that stop or fall silent to running ones. Further members are stand-bys: they have all events and
 	// serve all requests, but don't vote. If the members' values differ, the leader's applies. By default, every
 	// member votes.
 	MaxVoters int

@@ -21,8 +21,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// A member that was removed in its absence may delete its files, and join as a new node. That's the only case in which
-// a node deletes its data, so it needs the word of a leader, given during this start.
+// A member that was removed in its absence may delete its files, and join as a new node. A node never deletes its data
+// otherwise, so it needs the word of a leader, given during this start.
 
 const (
 	// rejoinTimeout is how long a starting node tries to get that word. It covers an election.

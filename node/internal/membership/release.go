@@ -44,7 +44,7 @@ func (c *Cluster) release(v view) {
 	c.released.Store(new(MemberIDs(raft.Configuration{Servers: v.released()})))
 }
 
-// AwaitRelease waits until the leader has released this node, until waiting is no longer worth it, or until ctx ends.
+// AwaitRelease waits until the leader has released this node, until its time is up, or until ctx ends.
 // The node's status must have said since begun that it's stopping. Without max-voters, AwaitRelease returns immediately.
 func (c *Cluster) AwaitRelease(ctx context.Context, begun time.Time) {
 	if c.Placement.MaxVoters == 0 || c.Dir.Identity().Left || len(c.others()) == 0 {

@@ -73,7 +73,7 @@ func (s *session) retire(ctx context.Context, n *cluster.Node) error {
 	// Nobody could bring a retired voter back.
 	others := slices.DeleteFunc(s.connected(), func(other *cluster.Node) bool { return other == n })
 	if !s.nodes.HasMajority(ctx, others...) {
-		return fmt.Errorf(`the other voters are no majority without %s; type "heal" first`, n.Name())
+		return fmt.Errorf(`the other voters would have no majority without %s; type "heal" first`, n.Name())
 	}
 	s.leaders.forget(n)
 	delete(s.frozen, n) // Retire resumes the node first

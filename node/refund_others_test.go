@@ -91,10 +91,10 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		{Name: "hidden", Topics: []string{"usage"}, Sum: "minutes", Grants: "secret"},
 	}, func(c till, refund func(string) string) {
 		t := c.t
-		c.store("usage", "r1", `{"usd":10,"minutes":5}`)
+		c.store("usage", "r1", `{"usd":10,"minutes":0}`)
 		c.store("usage", "r2", tenDollars)
 		c.store("usage", "download", `{"usd":1,"bytes":5}`)
-		c.store("usage", "call", `{"minutes":5}`)
+		c.store("usage", "call", `{"ms":5}`)
 
 		require.Contains(t, refund("r1"), "stored map[wallet:10]")
 		require.Contains(t, refund("download"), "may not make this refund")
@@ -103,6 +103,32 @@ func TestMetersThatLoseNothingNeedNoRights(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, refund("r1"), "duplicate")
 		require.Contains(t, refund("r2"), "is gone")
+	})
+}
+
+func TestARefundStopsAtABalanceThatItsTokenMayNotRead(t *testing.T) {
+	t.Parallel()
+	withBillingToken(t, []oncelog.Meter{
+		{Name: "quota", Topics: []string{"usage", "refund"}, Sum: "tokens", Grants: "grant"},
+		{Name: "hidden", Topics: []string{"usage"}, Sum: "usd", By: []string{"customer"}, Grants: "secret"},
+	}, func(c till, refund func(string) string) {
+		t := c.t
+		c.store("usage", "paid", `{"customer":"acme","usd":10,"tokens":5}`)
+		c.store("usage", "forgotten", `{"customer":"bolt","usd":10,"tokens":5}`)
+		c.store("usage", "free", `{"customer":"acme","tokens":5}`)
+		_, err := c.n.local().ForgetRows(t.Context(), "hidden", []string{"customer=bolt"})
+		require.NoError(t, err)
+
+		require.Contains(t, refund("paid"), "a balance that this token can't read would keep the charge")
+		require.Equal(t, refund("paid"), refund("forgotten"), "the response reveals nothing about rows")
+		require.Contains(t, refund("free"), "stored map[quota:5]")
+
+		// The refund's key is still unused.
+		_, err = c.n.local().ChangeMeter(t.Context(), "hidden", oncelog.MeterChange{Topics: []string{"usage", "refund"}})
+		require.NoError(t, err)
+		receipt, err := c.n.local().Refund(t.Context(), oncelog.Refund{Key: oncelog.Key{Topic: "usage", EventID: "paid"}})
+		require.NoError(t, err)
+		require.Equal(t, map[string]string{"hidden": "10", "quota": "5"}, receipt.Amounts)
 	})
 }
 

@@ -54,10 +54,8 @@ func (r *Refunding) Plan(ctx context.Context) (receipt oncelog.RefundReceipt, re
 	if err != nil {
 		return receipt, refund, err
 	}
-	// The refund's key would be used up, so adding the topic later wouldn't return the money.
-	if len(stillCharged) > 0 && !r.NamesTopic {
-		return receipt, refund, cannotRefund(`the balance %s would keep the charge, because it lacks the topic %q; `+
-			`add that topic with "oncelog meter change", or name the refund's topic with "to" or --to`, stillCharged[0], r.To)
+	if err := r.checkReach(stillCharged); err != nil {
+		return receipt, refund, err
 	}
 	if err := charge.checkCharge(r.To, stillCharged); err != nil {
 		return receipt, refund, err

@@ -199,3 +199,20 @@ func TestABulkRefundStopsAtAManualRefund(t *testing.T) {
 	s.run(day+" --where event_id!=c", cli.ExitUsage, "one of 2 charges")
 	s.run(day+" --where event_id!=c --where event_id!=d", cli.ExitGood, "refunded 1 charge")
 }
+
+func TestAChargeThatIsLeftOutByNameExplainsAManualRefundWhateverElseExcludesIt(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	s := shop{t, "--targets=" + address}
+	s.run("meter create spent -t usage,refund --sum usd --by customer", cli.ExitGood)
+	s.store("usage", "r0", "2026-12-01", `{"customer":"acme","usd":5,"status":200} --source web`)
+	s.store("usage", "r1", "2026-12-01", `{"customer":"acme","usd":5,"status":500} --source job`)
+	s.store("usage", "other", "2026-12-01", `{"customer":"bolt","usd":5,"status":200} --source web`)
+	s.store("refund", "ticket-7", "2026-12-01", `{"customer":"acme","usd":-5}`)
+	for _, filter := range []string{"--where status=500", "--search 500", "--source job"} {
+		refund := "refund -t usage --since 2026-12-01 --dry-run " + filter
+		s.run(refund, cli.ExitUsage, "nothing was refunded")
+		s.run(refund+" --where event_id!=other", cli.ExitUsage, "nothing was refunded")
+		s.run(refund+" --where event_id!=r0", cli.ExitGood, "would refund 1 charge")
+	}
+}

@@ -165,16 +165,6 @@ func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups g
 	q := o.Query
 	q.Since = time.Unix(0, charges[0].timestamp)
 	q.Until = q.Since.Add(time.Nanosecond)
-	var byName []string
-	q.Where = nil
-	for _, condition := range query.Canonical(o.Query.Where) {
-		if strings.HasPrefix(condition, "event_id!=") {
-			byName = append(byName, condition)
-		} else {
-			q.Where = append(q.Where, condition)
-		}
-	}
-	isWanted, _ := query.NewFilter(byName, nil) // The selection has checked the conditions.
 	chargeIn := make(map[group]*peers)
 	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
@@ -186,12 +176,35 @@ func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups g
 			}
 			if e := selected[r.ID]; e != nil {
 				chargeIn[g].selected = append(chargeIn[g].selected, e)
-			} else if !isWanted.Match(preview.ViewOf(&r)) {
+			}
+		}
+	}
+	return chargeIn, o.countLeftOut(ctx, q, groups, chargeIn)
+}
+
+// countLeftOut counts the events of a query's topics and times that it leaves out by name, even if its other filters
+// exclude them too.
+func (o *command) countLeftOut(ctx context.Context, q oncelog.Query, groups grouping, chargeIn map[group]*peers) error {
+	named := oncelog.Query{Topics: q.Topics, Allowed: q.Allowed, Since: q.Since, Until: q.Until, Whole: q.Whole}
+	for _, condition := range query.Canonical(q.Where) {
+		if id, ok := strings.CutPrefix(condition, "event_id!="); ok {
+			named.Where = append(named.Where, "event_id="+id) // Several values mean "one of these".
+		}
+	}
+	if named.Where == nil {
+		return nil
+	}
+	for r, err := range o.log.Events(ctx, named, oncelog.Linearizable) {
+		if err != nil {
+			return err
+		}
+		for _, g := range groups.of(&r) {
+			if chargeIn[g] != nil {
 				chargeIn[g].leftOut++
 			}
 		}
 	}
-	return chargeIn, nil
+	return nil
 }
 
 // withoutKnownRefunds leaves out the suspects whose keys show that they refund a charge that isn't selected.

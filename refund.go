@@ -3,11 +3,24 @@ package oncelog
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 )
 
 // DefaultRefundTopic replaces an empty [Refund.To].
 const DefaultRefundTopic = "refund"
+
+// topicWord matches each word of a name such as usage.refund, sms-Refunds or RefundIssued.
+var topicWord = regexp.MustCompile(`\p{Lu}?\p{Ll}+|\p{Lu}+`)
+
+// IsRefundTopic reports whether a topic's name has the whole word "refund" or "refunds". A token that may publish to such
+// a topic can create credit there, even if it may not publish a balance's grants.
+func IsRefundTopic(topic string) bool {
+	return slices.ContainsFunc(topicWord.FindAllString(topic, -1), func(word string) bool {
+		return strings.EqualFold(word, "refund") || strings.EqualFold(word, "refunds")
+	})
+}
 
 // Refund takes back what a stored event has charged, and is safe to repeat.
 //

@@ -41,7 +41,7 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, from 
 			return fmt.Errorf("%w: the grants couldn't be checked: %w", oncelog.ErrNotApplied, err)
 		}
 		for i := range events {
-			if events[i].Topic == m.Grants && !from.CantCorrect && hasMisspelledStart(events[i].Payload) {
+			if events[i].Topic == m.Grants && !from.CantCorrect && hasMisspelledStart(&events[i]) {
 				reject(i, errMisspelledStart)
 			}
 		}
@@ -53,22 +53,23 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, from 
 var errMisspelledStart = errors.New(`it has a time in a field that resembles "starts", but would be valid immediately; ` +
 	`rename that field, or add "starts": null`)
 
-// hasMisspelledStart reports whether an allowance lacks "starts", but has a time in a field such as "start" or "startDate".
-func hasMisspelledStart(payload []byte) bool {
+// hasMisspelledStart reports whether an allowance lacks "starts", but has a time in a field such as "start" or "startDate"
+// that would have delayed it. Any other value there is a note, such as the start of a contract, or an amount.
+func hasMisspelledStart(grant *oncelog.Event) bool {
 	var fields map[string]jsontext.Value
-	if err := json.Unmarshal(payload, &fields); err != nil {
+	if err := json.Unmarshal(grant.Payload, &fields); err != nil {
 		return false // The meter can't read such a grant either.
 	}
-	textOf := func(v jsontext.Value) string { return strings.Trim(string(v), `"`) }
-	if fields["starts"] != nil || textOf(fields["expires"]) == oncelog.Never {
+	timeOf := func(v jsontext.Value) (time.Time, error) { return oncelog.ParseTimestamp(strings.Trim(string(v), `"`)) }
+	expires, err := timeOf(fields["expires"])
+	if err != nil || fields["starts"] != nil { // Credit has no time in "expires".
 		return false
 	}
 	for name, value := range fields {
 		if !strings.HasPrefix(strings.ToLower(name), "start") {
 			continue
 		}
-		// Any number is a Unix time, but a small one, as in start_balance, is an amount.
-		if at, err := oncelog.ParseTimestamp(textOf(value)); err == nil && at.Year() > 2000 {
+		if at, err := timeOf(value); err == nil && at.After(grant.Timestamp) && at.Before(expires) {
 			return true
 		}
 	}

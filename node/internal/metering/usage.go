@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -137,14 +136,13 @@ func inspect(m *meter.State, e *oncelog.Event) (r query.Reading, isSelected bool
 // createsCredit reports whether an event would give a customer money that its sender may not grant. A token that was
 // given a topic for refunds is meant to do that.
 func createsCredit(m *meter.State, e *oncelog.Event, amount query.Amount, from Sender) bool {
-	return query.Amount{}.Exceeds(amount) && !from.MayUse(m.Grants) &&
-		!strings.Contains(strings.ToLower(e.Topic), oncelog.DefaultRefundTopic)
+	return query.Amount{}.Exceeds(amount) && !from.MayUse(m.Grants) && !oncelog.IsRefundTopic(e.Topic)
 }
 
 func creditMistake(m *meter.State, e *oncelog.Event) *oncelog.FieldError {
 	pointer, _ := m.Plan.FindAmount(e)
 	return &oncelog.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is negative, which would create credit in the meter %s; "+
-		"publish it to a topic for refunds, or use a token that may also publish the meter's grants", m.Name)}
+		"publish it to a topic with the word refund in its name, or use a token that may also publish the meter's grants", m.Name)}
 }
 
 func lackIn(m *meter.State, r *query.Reading) *oncelog.FieldError {

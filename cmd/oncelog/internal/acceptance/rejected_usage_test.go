@@ -157,16 +157,17 @@ func TestATokenForUsageCreatesNoCredit(t *testing.T) {
 	t.Setenv(cli.SecretFileVariable, secret)
 	node := startCommand(t, append(serveArgs(filepath.Join(dir, "n1")), "--cluster-secret-file", secret)...)
 	u := apiUser{t, node.err.Find(t, `n1 serves (https://[0-9.:]+);`)}
-	u.run("meter create wallet -t usage,refund,sms-Refunds --sum usd --by customer --grants grant --alias usd=cost", cli.ExitGood)
+	u.run("meter create wallet -t usage,usage.nonrefundable,refund,sms-Refunds --sum usd --by customer --grants grant --alias usd=cost", cli.ExitGood)
 	with := func(name, topics string) string {
 		file := filepath.Join(dir, name)
 		require.NoError(t, os.WriteFile(file, []byte(good(t, "", "token", "create", name, "--can=publish,read", "--topic", topics, "--targets", u.url)), 0o600))
 		return "publish --timestamp 2025-10-05 --token-file " + file
 	}
-	gateway, support, billing := with("gateway", "usage"), with("support", "refund,sms-Refunds"), with("billing", "usage,grant")
+	gateway, support, billing := with("gateway", "usage*"), with("support", "refund,sms-Refunds"), with("billing", "usage,grant")
 	const minus = ` {"customer":"acme","usd":-1000}`
 	u.run(gateway+" -t usage --event-id 1"+minus, cli.ExitFailed, "/payload/usd is negative, which would create credit")
 	u.run(gateway+` -t usage --event-id 1 {"customer":"acme","usd":1,"cost":"-1"}`, cli.ExitFailed, "/payload/cost is negative")
+	u.run(gateway+" -t usage.nonrefundable --event-id 1"+minus, cli.ExitFailed, "would create credit")
 	u.run(gateway+" -t usage --event-id 1 "+acmeUsesOne, cli.ExitGood, "stored")
 	u.run(billing+" -t usage --event-id 2"+minus, cli.ExitGood, "stored")
 	u.run(gateway+" -t usage --event-id 2"+minus, cli.ExitGood, "duplicate")
@@ -188,6 +189,7 @@ func TestAnAllowanceWithAMisspelledStartIsRejected(t *testing.T) {
 	u.run("meter show wallet --output csv", cli.ExitGood, "acme,0,0,0,0")
 	for _, members := range []string{
 		expires + `"start":"2099-01-01T00:00:00Z","starts":null`, expires + `"start_balance":500,"starter":"yes"`,
+		expires + `"start_date":"2024-03-01"`, expires + `"starting_bytes":1000000000`, expires + `"start_of_next":"2099-02-01"`,
 		`"expires":"never","started":"2025-01-01T00:00:00Z"`,
 	} {
 		u.publish(200, "grant", members, grant(members))

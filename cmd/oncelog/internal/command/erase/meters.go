@@ -155,7 +155,7 @@ func warnOfNoRefund(c *console.Console, meters []oncelog.Meter) {
 // refundTopicOf returns a meter's topic for refunds, or "". Only its name shows what a topic is for.
 func refundTopicOf(m *oncelog.Meter) string {
 	for _, topic := range slices.Concat([]string{oncelog.DefaultRefundTopic}, m.Topics) {
-		isForRefunds := strings.Contains(topic, oncelog.DefaultRefundTopic) && !strings.HasSuffix(topic, "*")
+		isForRefunds := oncelog.IsRefundTopic(topic) && !strings.HasSuffix(topic, "*")
 		isCounted := m.Topics.Match(topic) && !slices.Contains(query.Canonical(m.Where), "topic!="+topic)
 		// A meter with no other topic has no charges.
 		if isForRefunds && isCounted && !slices.Equal(m.Topics, []string{topic}) {

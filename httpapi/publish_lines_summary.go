@@ -89,7 +89,7 @@ func (s *lineSummary) beginEarly() {}
 func (s *lineSummary) finish(err error) error {
 	st := s.stream
 	switch {
-	case err == nil && s.Invalid > 0:
+	case err == nil && s.Invalid+s.Refused+s.Conflicts > 0:
 		return s.send(http.StatusUnprocessableEntity, jsonType)
 	case err == nil:
 		return s.send(http.StatusOK, jsonType)

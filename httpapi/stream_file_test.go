@@ -58,8 +58,12 @@ func TestASummaryCountsTheLines(t *testing.T) {
 
 	corrected := strings.Replace(body, "\n7\n", "\n"+strings.Replace(good, `"event_id":"`, `"event_id":"new-`, 1)+"\n", 1)
 	res = do(t, "POST", url, corrected, asLines, asSummary, "Accept: application/json")
-	require.Equal(t, 200, res.StatusCode)
+	require.Equal(t, 422, res.StatusCode, "so does one conflict")
 	require.Contains(t, res.text, `{"received":4,"stored":1,"duplicates":3,"conflicts":1,"refused":0,"invalid":0,`)
+
+	res = do(t, "POST", url, good+"\n"+good, asLines, asSummary, "Accept: application/json")
+	require.Equal(t, 200, res.StatusCode, "plain duplicates are a success")
+	require.Contains(t, res.text, `{"received":2,"stored":0,"duplicates":2,"conflicts":0,`)
 
 	invalid := call(t, new(fakeLog), "POST", "/publish/batch", strings.Repeat("7\n", 500), asLines, asSummary)
 	require.Equal(t, 422, invalid.Code)

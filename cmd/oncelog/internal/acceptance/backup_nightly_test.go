@@ -241,7 +241,7 @@ func TestANightlyBackupCountsEventsAsInspectDoes(t *testing.T) {
 	t.Parallel()
 	node, _ := startNode(t)
 	target := "--targets=" + node
-	good(t, "{}\n{}\n", "publish", "--topic=a", "--lines", "-", target)
+	good(t, "{}\n{}\n", "publish", "--topic=a", "--lines", "--source=shop", "-", target)
 	require.Contains(t, good(t, "", "backup", "nightly", "--dir", t.TempDir(), target), ": 2 events, ")
 	good(t, "", "erase", "1", "--yes", target)
 	require.Contains(t, good(t, "", "backup", "nightly", "--dir", t.TempDir(), target), ": 2 events (1 retained), ")

@@ -94,7 +94,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			map[string]string{"id;n\n\xfc;1\n": "is not UTF-8", "id;n\n2;0.10\n": "only a number with --decimal point"},
 		},
 		"log": {
-			publish + " -t log --lines --timestamp-from at", "ü\n{\"at\":\"2026-03-01\"}\n", unchanged,
+			publish + " -t log --lines --source web1 --timestamp-from at", "ü\n{\"at\":\"2026-03-01\"}\n", unchanged,
 			map[string]string{`{"time":"2026-03-01"}`: "nothing was published"},
 		},
 		"schema": {

@@ -82,14 +82,14 @@ func TestADoubtfulFileStoresNothing(t *testing.T) {
 		"spaces":    {"id,customer\n1,acme\n2, bolt\n", byID, "line 3: .*--trim", "--trim", `"customer":"bolt"}`},
 		"zone":      {"id,at\n1,2026-07-01 00:20:00\n", timed, "--zone", "--zone Europe/Amsterdam", `"2026-06-30T22:20:00Z"`},
 		"midnight":  {"id,at\n1,2026-07-01 00:00:00\n", timed, "--zone", "--as-is", `"2026-07-01T00:00:00Z"`},
-		"log-zone":  {`{"at":"2026-07-01 00:20"}` + "\n", "--lines --timestamp-from at", "--zone", "--zone UTC", `"2026-07-01T00:20:00Z"`},
+		"log-zone":  {`{"at":"2026-07-01 00:20"}` + "\n", "--lines --source web1 --timestamp-from at", "--zone", "--zone UTC", `"2026-07-01T00:20:00Z"`},
 		"encoding": {
 			"id,name\n" + numbered(30, ",acme") + "31,Caf\xe9\n", byID, "line 32: .*--encoding windows-1252, or else name its encoding\n$",
 			"--encoding windows-1252", `"name":"Café"}`,
 		},
 		"json-encoding": {"{\"id\":1}\n{\"id\":\"Caf\xe9\"}\n", byID, "--encoding windows-1252", "--encoding windows-1252", `"id":"Café"}`},
-		"unmarked":      {"a\x00\n\x00", "--lines", "--encoding utf-16le", "--encoding utf-16le", `"message":"a"}`},
-		"zero-byte":     {"ab\x00c\n", "--lines", "--encoding utf-8", "--encoding utf-8", `"message":"ab\u0000c"}`},
+		"unmarked":      {"a\x00\n\x00", "--lines --source web1", "--encoding utf-16le", "--encoding utf-16le", `"message":"a"}`},
+		"zero-byte":     {"ab\x00c\n", "--lines --source web1", "--encoding utf-8", "--encoding utf-8", `"message":"ab\u0000c"}`},
 		"dollars":       {"id,n\n1,- $20.00\n", byID, "--numbers n --decimal point", "--numbers n", `"n":-20.00}`},
 		"pounds":        {"id,n\n1,£7.40\n", byID, "--numbers n --decimal point", "--numbers n", `"n":7.40}`},
 		"euros":         {"id;n\n1;12,50 €\n", byID, "--numbers n --decimal comma", "--numbers n --decimal comma", `"n":12.50}`},
@@ -105,7 +105,7 @@ func TestADoubtfulFileStoresNothing(t *testing.T) {
 			"--timestamp now", `"2026-11-02 10:00"}`,
 		},
 		"unused-zone": {"id,at\n1,2026-07-01 00:20\n", byID + " --zone Asia/Tokyo", "--timestamp-from", "--timestamp-from at", `"2026-06-30T15:20:00Z"`},
-		"wrapper":     {trail, "--lines", "jq -c", "--as-is", `"Records"`},
+		"wrapper":     {trail, "--lines --source web1", "jq -c", "--as-is", `"Records"`},
 	} {
 		t.Run(topic, func(t *testing.T) {
 			t.Parallel()

@@ -15,7 +15,7 @@ import (
 func TestPublishALogFileAgain(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
-	publish := []string{"publish", "--topic", "nginx", "--lines", "-", "--targets", url}
+	publish := []string{"publish", "--topic", "nginx", "--lines", "--source", "web1", "-", "--targets", url}
 	const file = "GET /\nGET /\n\n{\"status\": 500}\n"
 	require.Equal(t, "stored 3, duplicates 0, conflicts 0\n", do(t, file, publish...).err)
 
@@ -29,19 +29,19 @@ func TestPublishALogFileAgain(t *testing.T) {
 	f = do(t, file, "publish", "--lines", "--targets", url)
 	require.Equal(t, cli.ExitUsage, f.status)
 	require.Contains(t, f.err, "--lines needs --topic")
-	f = do(t, file, "publish", "--lines", "--topic", "a\tb", "--targets", url)
+	f = do(t, file, "publish", "--lines", "--source", "web1", "--topic", "a\tb", "--targets", url)
 	require.Equal(t, cli.ExitUsage, f.status)
 	require.Contains(t, f.err, "control character")
 }
 
-// With tail -F, the input never ends.
+// The output of a running program never ends.
 func TestLinesArePublishedAsTheyArrive(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
 	pipe, tail := io.Pipe()
 	ended := make(chan int)
 	go func() {
-		ended <- command.Run(t.Context(), []string{"publish", "--topic", "nginx", "--lines", "--targets", url}, pipe, io.Discard, io.Discard)
+		ended <- command.Run(t.Context(), []string{"publish", "--topic", "nginx", "--lines", "--source", "web1", "--targets", url}, pipe, io.Discard, io.Discard)
 	}()
 	for _, line := range []string{"first", "second"} {
 		_, err := io.WriteString(tail, line+"\n")
@@ -50,4 +50,15 @@ func TestLinesArePublishedAsTheyArrive(t *testing.T) {
 	}
 	require.NoError(t, tail.Close())
 	require.Equal(t, cli.ExitGood, <-ended)
+}
+
+// A container has a new host name in each run, which would give each line a new id.
+func TestALogFileNeedsASource(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	l := loader{t, url, "nginx"}
+	r := l.pipe("same\n", "--lines")
+	require.Equal(t, cli.ExitUsage, r.status)
+	require.Contains(t, r.err, `--source "$(hostname)"`)
+	require.Contains(t, l.loads("same\n", "--lines --source web1"), `"event_id":"467b7101f8ae884828877c9d32cc5a2c"`)
 }

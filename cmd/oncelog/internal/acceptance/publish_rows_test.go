@@ -88,7 +88,7 @@ func TestPublishAFileThatIsStillBeingWritten(t *testing.T) {
 	t.Parallel()
 	want := commandsAtNewNode(t)
 	file := filepath.Join(t.TempDir(), "usage.csv")
-	for topic, flag := range map[string]string{"a": "--rows", "b": "--lines", "c": "--event-id-from customer"} {
+	for topic, flag := range map[string]string{"a": "--rows", "b": "--lines --source web1", "c": "--event-id-from customer"} {
 		publish := "publish " + file + " " + flag + " -t " + topic
 		require.NoError(t, os.WriteFile(file, []byte("customer,usd\r\nglobex,3\r\nacme,25"), 0o600))
 		want(publish+".plain", cli.ExitGood, "line 3 has no line break", "--whole-lines")

@@ -39,7 +39,7 @@ func TestPublishStopsAtAWrapper(t *testing.T) {
 	}
 	const (
 		byID     = "publish -t trail --event-id-from eventID"
-		lines    = "publish -t trail --lines"
+		lines    = "publish -t trail --lines --source aws"
 		indented = "{\n  \"Records\": [\n    " + trailRecords + "\n  ]\n}\n"
 	)
 	for _, c := range []struct{ name, input, flags string }{

@@ -203,7 +203,7 @@ func TestTheRecipeForRenamingAField(t *testing.T) {
 	require.Equal(t, strings.Fields("count sum(quantity) 2 6 count sum(qty) 1 1"), strings.Fields(r.good(sums)))
 }
 
-// recipe is a section of docs/recipes.md, with an empty node and a directory to try it in.
+// recipe is a section of the manual, with an empty node and a directory to try it in.
 type recipe struct {
 	t           *testing.T
 	text        string
@@ -214,8 +214,13 @@ type recipe struct {
 
 func startRecipe(t *testing.T, heading string) *recipe {
 	t.Helper()
+	return startSection(t, "recipes.md", heading)
+}
+
+func startSection(t *testing.T, page, heading string) *recipe {
+	t.Helper()
 	testenv.SkipShort(t)
-	_, text, found := strings.Cut(pageOfManual(t, "recipes.md"), "\n## "+heading+"\n")
+	_, text, found := strings.Cut(pageOfManual(t, page), "\n## "+heading+"\n")
 	require.True(t, found, heading)
 	text, _, _ = strings.Cut(text, "\n## ")
 	r := &recipe{t: t, text: text, url: clustertest.Start(t, clustertest.WithNodes(1)).URLs()[0], dir: t.TempDir()}

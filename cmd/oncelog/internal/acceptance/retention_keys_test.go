@@ -37,14 +37,14 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 
 	for _, flags := range []string{
 		"logs.a --event-id-from n --timestamp-from at", "logs.b", "logs.audit --event-id 1",
-		"logs.c --lines --timestamp-from at", "logs.d --event-id 1 --timestamp 2026-01-01",
+		"logs.c --lines --source web1 --timestamp-from at", "logs.d --event-id 1 --timestamp 2026-01-01",
 	} {
 		require.NotContains(t, said(cli.ExitGood, "publish - --topic "+flags), "keys expire", flags)
 	}
 	// The command doesn't wait long for the rule, so a busy machine can miss a warning.
 	newTopic := func() string { return "--topic=logs." + strings.ToLower(rand.Text()) }
 	for _, flags := range []string{
-		"--event-id-from n", "--lines", "--event-id 1", "--event-id 1 --timestamp now", "--lines --timestamp 1h",
+		"--event-id-from n", "--lines --source web1", "--event-id 1", "--event-id 1 --timestamp now", "--lines --source web1 --timestamp 1h",
 	} {
 		testenv.Eventually(t, func() bool {
 			return strings.Contains(said(cli.ExitGood, "publish - "+newTopic()+" "+flags), "keys expire after 7 days")
@@ -52,7 +52,7 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 	}
 	const mixed = `{"at":"2026-01-01T00:00:00Z"}` + "\npanic: no time\nnor here\n"
 	warnings := func(topic string) int {
-		r := do(t, mixed, "publish", "-", "--lines", "--timestamp-from=at", topic, "--targets="+address)
+		r := do(t, mixed, "publish", "-", "--lines", "--source=web1", "--timestamp-from=at", topic, "--targets="+address)
 		return strings.Count(r.err, "keys expire")
 	}
 	require.Zero(t, warnings("--topic=logs.audit"))

@@ -77,7 +77,7 @@ func TestAnOldMismatchInAQuietTopicOnlyCausesAWarning(t *testing.T) {
 	url, _ := startNode(t)
 	target := "--targets=" + url
 	good(t, "", "publish", "--topic=order.rare", "{}", target)
-	good(t, strings.Repeat(`{"n":1}`+"\n", 1000), "publish", "--topic=order.busy", "--lines", target)
+	good(t, strings.Repeat(`{"n":1}`+"\n", 1000), "publish", "--topic=order.busy", "--lines", "--source=shop", target)
 	r := do(t, `{"properties":{"n":false},"required":["n"]}`, "schema", "set", "order.*", "-", target)
 	require.Equal(t, cli.ExitUsage, r.status)
 	require.JSONEq(t, `{"dry_run":true,"topic":"order.*","checked":1000,"mismatches":0,"older_mismatches":1}`,

@@ -89,7 +89,7 @@ func checkUnaidedHeader(columns []string) error {
 	named := slices.DeleteFunc(slices.Clone(columns), func(name string) bool { return name == "" })
 	if len(named) < 2 {
 		return errors.New("there is only one column, so this may be a title; remove the lines above the header, " +
-			"or publish a plain list with --lines")
+			"or publish a plain list with --lines and --source")
 	}
 	const confirm = "name a column in --numbers or --timestamp-from"
 	for _, name := range named {

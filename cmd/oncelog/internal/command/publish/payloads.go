@@ -18,6 +18,10 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return cli.Usagef("--rows is for a table without ids: leave it out, or leave out --event-id-from and --lines")
 	case o.event.Topic == "":
 		return cli.Usagef("%s needs --topic, because the input contains only payloads", flag)
+	case o.lines && o.event.Source == "":
+		// The source goes into each id, and a container has a new host name in each run.
+		return cli.Usagef(`--lines needs --source, with a name that stays the same in every run, such as --source web1; ` +
+			`if you have published this log without the flag, add --source "$(hostname)" to keep its ids`)
 	case o.event.EventID != "":
 		return cli.Usagef("--event-id is for a single event: leave it out, or leave out %s", flag)
 	case o.timestamp != "" && len(o.timestampFrom) > 0:

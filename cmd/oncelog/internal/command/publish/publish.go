@@ -104,14 +104,14 @@ row, or change --source, that row and all later ones are stored again. If
 new rows appear at the top, add --any-order from the first run on.
 
 With --lines, the input is a log file. A line with a JSON object is a payload,
-and any other line becomes {"message": "..."}. A second run with the same
---source stores only the lines that were added to the file.
+and any other line becomes {"message": "..."}. You must add --source. A second
+run with the same source stores only the lines that were added to the file.
 
 If a table or a log file is still being written, add --whole-lines.`,
 		Example: `  oncelog publish --topic order '{"total": 3}'
   oncelog publish events.ndjson
   oncelog publish --topic order orders.csv --event-id-from /order_id
-  tail -n +1 -F access.log | oncelog publish --topic nginx --lines -
+  oncelog publish --topic nginx access.log --lines --source web1 --whole-lines
   oncelog events --output json | oncelog publish - --as-is --targets http://10.0.1.1:8080`,
 		Args:    checkArgs,
 		PreRunE: cli.RejectEmpty,
@@ -187,7 +187,7 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.wholeLines, "whole-lines", false, "leave out the last line if it has no line break yet")
 	flags.BoolVar(&o.keepGoing, "keep-going", false,
 		"report invalid lines and continue, instead of stopping at the first one")
-	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
+	flags.StringVar(&o.event.Source, "source", "", "source of the events (required with --lines; default this machine's name)")
 	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
 	flags.StringArrayVar(&o.timestampFrom, "timestamp-from", nil, "`field` of each payload with its timestamp, "+
 		"such as /created_at; repeat it for a date and a time (default timestamp, if the first payload has it)")

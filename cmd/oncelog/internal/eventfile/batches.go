@@ -63,6 +63,8 @@ type Options struct {
 	AsIs bool
 	// Encoding applies to a text without a byte order mark. If it's nil, the text is in UTF-8.
 	Encoding encoding.Encoding
+	// NoQuotes is set for a table in which a quote is an ordinary character.
+	NoQuotes bool
 	// KeepGoing skips invalid lines where possible, instead of ending at the first one.
 	KeepGoing bool
 	// Unbatched returns each event immediately, for a person who types them.

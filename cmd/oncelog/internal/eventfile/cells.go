@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // column is what the valid rows of a table have shown about one column.
@@ -66,9 +68,9 @@ func timeFlags(r row) string {
 	if i < 0 {
 		return ""
 	}
-	flags := "--timestamp-from " + inShell(r.columns[i])
+	flags := "--timestamp-from " + shellwords.Quote(r.columns[i])
 	if next := i + 1; next < len(r.fields) && strings.Contains(r.fields[next], ":") && isTime(r.fields[i]+" "+r.fields[next]) {
-		flags += " --timestamp-from " + inShell(r.columns[next])
+		flags += " --timestamp-from " + shellwords.Quote(r.columns[next])
 	}
 	return flags
 }

@@ -16,9 +16,10 @@ import (
 
 // csvReader reads events from CSV, as databases and spreadsheets write it.
 type csvReader struct {
-	rows    rowReader
-	schema  *schema
-	columns []string
+	rows     rowReader
+	schema   *schema
+	findings *findings
+	columns  []string
 	// named is the number of columns that have a name.
 	named int
 	// key is the column that a repeated header must have.
@@ -42,8 +43,8 @@ var usualSeparators = []string{",", ";", "\t", "|"}
 var separatorLine = regexp.MustCompile(`^\x{feff}?"?sep=([^"\r\n])"?[,;\t|]*\s*$`)
 
 // newCSVReader reads the header, which has the names of the columns.
-func newCSVReader(t *text, s *schema, found *findings) (*csvReader, error) {
-	c := &csvReader{rows: rowReader{text: t, trims: s.trims}, schema: s}
+func newCSVReader(t *text, s *schema, noQuotes bool, found *findings) (*csvReader, error) {
+	c := &csvReader{rows: rowReader{text: t, noQuotes: noQuotes, trims: s.trims}, schema: s, findings: found}
 	separators := usualSeparators
 	for {
 		line, err := t.readLine()
@@ -66,7 +67,7 @@ func newCSVReader(t *text, s *schema, found *findings) (*csvReader, error) {
 			return nil, ambiguous
 		}
 		if h != nil {
-			err = c.useHeader(h, found)
+			err = c.useHeader(h)
 		}
 	}
 	if err != nil {
@@ -96,7 +97,7 @@ func (c *csvReader) readHeader(separators []string) error {
 	end := t.next
 	for _, separator := range separators {
 		t.next = 0
-		rows := rowReader{text: t, separator: separator, trims: c.schema.trims}
+		rows := rowReader{text: t, separator: separator, noQuotes: c.rows.noQuotes, trims: c.schema.trims}
 		fields, err := rows.read()
 		if err != nil {
 			failed = cmp.Or(failed, err)
@@ -116,6 +117,8 @@ func (c *csvReader) readHeader(separators []string) error {
 		return errControl // An archive can contain a readable header after its own.
 	case !utf8.Valid(header):
 		return fmt.Errorf("%.40q %w", header, errNotUTF8)
+	case t.isGarbled(header):
+		return fmt.Errorf("%.40q %w", header, errWrongEncoding)
 	case c.columns == nil:
 		return failed
 	}
@@ -167,8 +170,11 @@ func (c *csvReader) read() (Batch, error) {
 			return Batch{}, c.failure(err)
 		}
 		// Spreadsheets write rows that were used before, and joined files repeat their first lines.
-		if isBlank(fields) || strings.HasPrefix(fields[0], "sep=") && separatorLine.Match(t.held[:t.next]) {
+		if isBlank(fields) || strings.HasPrefix(fields[0], "sep=") && separatorLine.Match(c.rowText()) {
 			continue
+		}
+		if t.isGarbled(c.rowText()) {
+			return Batch{}, c.invalid(fmt.Errorf("the row %w", errWrongEncoding), true)
 		}
 		if c.isHeader(fields) {
 			switch {
@@ -198,14 +204,40 @@ func (c *csvReader) read() (Batch, error) {
 		if err != nil {
 			return Batch{}, c.invalid(err, true)
 		}
+		if c.joinsRows() {
+			c.findings.doubt("--quotes", "a quoted cell joins %d lines that could each be a row; %s", len(c.rows.endings), adviceOnQuotes)
+		}
 		return single(event, t.line), nil
 	}
 }
 
+// joinsRows reports whether the current row has several lines, each with as many tabs as the header. Many programs
+// write tabs without quoting, so that "red in one row and 27" in a later one only look like a quoted cell.
+func (c *csvReader) joinsRows() bool {
+	if c.rows.separator != "\t" || len(c.rows.endings) == 1 {
+		return false
+	}
+	for line := range bytes.FieldsFuncSeq(c.rowText(), func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if bytes.Count(line, []byte("\t")) != len(c.columns)-1 {
+			return false
+		}
+	}
+	return true
+}
+
+// rowText returns the current row as the input has it.
+func (c *csvReader) rowText() []byte { return c.rows.text.held[:c.rows.text.next] }
+
 func (c *csvReader) countError(fields []string) error {
-	return fmt.Errorf("%s for %s, separated by %q; "+
-		"a field with a separator must be in quotes, and each quote in it doubled",
-		english.Count(len(fields), "field"), english.Count(len(c.columns), "column"), c.rows.separator)
+	advice := "a field with a separator must be in quotes, and each quote in it doubled"
+	switch {
+	case c.rows.noQuotes:
+		advice = "with --quotes none, no field can contain a separator or a line break"
+	case bytes.ContainsRune(c.rowText(), '"'):
+		advice += "; " + adviceOnQuotes
+	}
+	return fmt.Errorf("%s for %s, separated by %q; %s",
+		english.Count(len(fields), "field"), english.Count(len(c.columns), "column"), c.rows.separator, advice)
 }
 
 func isBlank(fields []string) bool {

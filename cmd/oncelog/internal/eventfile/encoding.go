@@ -18,6 +18,9 @@ const adviceOnUTF16 = "for UTF-16 without a byte order mark, add --encoding utf-
 var errNotUTF8 = errors.New("is not UTF-8; for a file from Excel on Windows, add --encoding windows-1252, " +
 	"or else name its encoding")
 
+var errWrongEncoding = errors.New("has bytes that don't exist in this --encoding; name the file's real encoding, " +
+	"such as windows-1252 for a file from Excel on Windows")
+
 // ParseEncoding returns the encoding with a name, such as windows-1252.
 func ParseEncoding(name string) (encoding.Encoding, error) {
 	switch e, err := htmlindex.Get(name); {
@@ -32,15 +35,38 @@ func ParseEncoding(name string) (encoding.Encoding, error) {
 
 // decode returns the text in a source, which may be compressed.
 func decode(source io.Reader, e encoding.Encoding) (*text, error) {
+	t := &text{loneCR: true, line: 1}
 	fallback := transform.Transformer(transform.Nop)
 	if e != nil {
 		fallback = e.NewDecoder()
+		if _, err := e.NewEncoder().String(replacement); err != nil {
+			fallback = replacingDecoder{fallback, t}
+		}
 	}
-	plain, err := textfile.NewReader(source, fallback)
-	if err != nil {
-		return nil, err
-	}
-	return &text{source: plain, loneCR: true, line: 1}, nil
+	var err error
+	t.source, err = textfile.NewReader(source, fallback)
+	return t, err
+}
+
+// replacement is what a decoder writes for bytes that it doesn't know.
+const replacement = "\ufffd"
+
+// replacingDecoder decodes an encoding that lacks the replacement character. It notes that in its text once it's used,
+// because a byte order mark selects another decoder.
+type replacingDecoder struct {
+	transform.Transformer
+	text *text
+}
+
+// Transform implements [transform.Transformer].
+func (d replacingDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	d.text.lacksReplacement = true
+	return d.Transformer.Transform(dst, src, atEOF)
+}
+
+// isGarbled reports whether decoding has lost bytes in a part of the text. Möller and Müller could then be the same.
+func (t *text) isGarbled(part []byte) bool {
+	return t.lacksReplacement && bytes.Contains(part, []byte(replacement))
 }
 
 // checkFirstLine returns an error if a text begins like UTF-16, and no flag names its encoding. Its lines would get

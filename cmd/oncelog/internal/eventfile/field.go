@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,11 +75,15 @@ func (e missingError) Error() string {
 	if nested.in(e.payload) != nil {
 		return fmt.Sprintf("%s is missing; did you mean /%s?", e.field, strings.Join(nested.path, "/"))
 	}
-	var members map[string]jsontext.Value
-	if err := json.Unmarshal(e.payload, &members); err != nil || len(members) == 0 || len(e.field.path) > 1 {
+	var names []string
+	for name := range members(e.payload) {
+		names = append(names, string(name))
+	}
+	if len(names) == 0 || len(e.field.path) > 1 {
 		return fmt.Sprintf("%s is missing", e.field)
 	}
-	return fmt.Sprintf("%s is missing; %s", e.field, e.field.suggest("field", slices.Sorted(maps.Keys(members))))
+	slices.Sort(names)
+	return fmt.Sprintf("%s is missing; %s", e.field, e.field.suggest("field", names))
 }
 
 // in returns the value of this field in a payload, or nil.
@@ -116,23 +120,37 @@ func memberOf(value jsontext.Value, name string) jsontext.Value {
 	if value.Kind() == jsontext.KindBeginArray {
 		return elementOf(value, name)
 	}
-	d := decoders.Get().(*jsontext.Decoder)
-	defer decoders.Put(d)
-	d.Reset(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true)) // There are none to look for.
-	if first, err := d.ReadToken(); err != nil || first.Kind() != jsontext.KindBeginObject {
-		return nil
-	}
-	unquoted := make([]byte, 0, 64)
-	for d.PeekKind() == jsontext.KindString {
-		// The object is valid, so there are no errors.
-		quoted, _ := d.ReadValue()
-		unquoted, _ = jsontext.AppendUnquote(unquoted[:0], quoted)
-		member, _ := d.ReadValue()
-		if string(unquoted) == name {
+	for other, member := range members(value) {
+		if string(other) == name {
 			return slices.Clone(member)
 		}
 	}
 	return nil
+}
+
+// members yields the names and values of a valid object, or nothing for another value. Both are only valid until the
+// next ones.
+func members(value jsontext.Value) iter.Seq2[[]byte, jsontext.Value] {
+	return func(yield func([]byte, jsontext.Value) bool) {
+		d := decoders.Get().(*jsontext.Decoder)
+		defer decoders.Put(d)
+		d.Reset(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true)) // There are none to look for.
+		if first, err := d.ReadToken(); err != nil || first.Kind() != jsontext.KindBeginObject {
+			return
+		}
+		for d.PeekKind() == jsontext.KindString {
+			// The object is valid, so there are no errors.
+			quoted, _ := d.ReadValue()
+			name := quoted[1 : len(quoted)-1]
+			if bytes.IndexByte(name, '\\') >= 0 {
+				name, _ = jsontext.AppendUnquote(nil, quoted)
+			}
+			member, _ := d.ReadValue()
+			if !yield(name, member) {
+				return
+			}
+		}
+	}
 }
 
 func elementOf(array jsontext.Value, index string) jsontext.Value {

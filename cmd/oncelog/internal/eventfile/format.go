@@ -44,13 +44,15 @@ func open(source io.Reader, o Options, found *findings, d *dates) (eventReader, 
 	}
 	asJSON := func() (eventReader, error) {
 		// In UTF-16, a zero byte follows the opening bracket. The rest of a JSON line may take hours to arrive.
-		if t.hasAt(1, "\x00") {
+		if i := bytes.IndexAny(t.held, "{["); i >= 0 && t.hasAt(i+1, "\x00") {
 			return nil, errors.New("the input isn't UTF-8; " + adviceOnUTF16)
 		}
 		switch isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; {
 		case o.Payloads == nil && o.Zone != nil && o.Zone != time.UTC && !isBlank:
 			return nil, errors.New("the input is JSON with complete events, whose times are in UTC unless they have " +
 				"an offset; leave out --zone")
+		case o.NoQuotes && !isBlank:
+			return nil, errors.New("the input is JSON, not a table; leave out --quotes")
 		case o.Payloads == nil || isBlank:
 		case o.Payloads.Rows:
 			return nil, errors.New("the input is JSON, not a table; use --event-id-from or --lines instead of --rows")
@@ -68,7 +70,7 @@ func open(source io.Reader, o Options, found *findings, d *dates) (eventReader, 
 	if beginsLikeJSON(t) {
 		return asJSON()
 	}
-	table, err := newCSVReader(t, schema, found)
+	table, err := newCSVReader(t, schema, o.NoQuotes, found)
 	if err == nil {
 		return table, nil
 	}
@@ -90,13 +92,15 @@ func open(source io.Reader, o Options, found *findings, d *dates) (eventReader, 
 func beginsLikeJSON(t *text) bool {
 	for i := 0; ; i++ {
 		switch b, err := t.peek(i); {
-		case err != nil || b == '{':
+		case err != nil:
+			return bytes.IndexByte(t.held, 0) < 0 // A file of zeros has lost its content.
+		case b == '{':
 			return true
 		case b == '[':
 			// The name of a column can be in brackets too: [Order ID].
 			b, _ = t.peek(i + 1)
 			return b < 'A' || b == '[' || b == ']' || b == '{'
-		case strings.IndexByte(whiteSpace, b) < 0:
+		case b != 0 && strings.IndexByte(whiteSpace, b) < 0:
 			return false
 		}
 	}

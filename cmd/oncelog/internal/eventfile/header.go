@@ -64,7 +64,7 @@ func (c *csvReader) headerAt(at int, separators []string) (widest *header) {
 
 // fieldsAt returns the fields of the row that begins at an index, or nil if it is malformed.
 func (c *csvReader) fieldsAt(at int, separator string) []string {
-	rows := rowReader{text: c.rows.text, separator: separator, lazyQuotes: true, trims: c.schema.trims}
+	rows := rowReader{text: c.rows.text, separator: separator, lazyQuotes: true, noQuotes: c.rows.noQuotes, trims: c.schema.trims}
 	rows.text.next = at
 	fields, err := rows.read()
 	if err != nil {
@@ -92,14 +92,14 @@ func width(fields []string) int {
 }
 
 // useHeader drops the lines above a header, and reads it.
-func (c *csvReader) useHeader(h *header, found *findings) error {
+func (c *csvReader) useHeader(h *header) error {
 	t := c.rows.text
 	t.drop(h.at)
 	c.hasTitle = h.at > 0
 	if c.hasTitle {
-		found.say("line %d is the header, so the lines above it are ignored", t.line)
+		c.findings.say("line %d is the header, so the lines above it are ignored", t.line)
 	}
-	c.schema = c.schema.spelledAs(h.columns, found)
+	c.schema = c.schema.spelledAs(h.columns, c.findings)
 	c.columns = nil
 	return c.readHeader([]string{h.separator})
 }

@@ -86,7 +86,7 @@ func (j *jsonReader) read() (Batch, error) {
 		j.text.drop(j.index(j.values.InputOffset()))
 		kind := j.values.PeekKind()
 		if a == nil && kind == jsontext.KindInvalid {
-			dropped := j.dropByteOrderMark()
+			dropped := j.dropFiller()
 			if dropped {
 				j.restart()
 				continue
@@ -130,13 +130,18 @@ func (a *jsonArray) hold(one Batch) error {
 	return nil
 }
 
-// dropByteOrderMark reports whether the next value is preceded by a byte order mark, and drops it.
-func (j *jsonReader) dropByteOrderMark() bool {
-	i := j.valueStart()
-	if !j.text.hasAt(i, byteOrderMark) {
+// dropFiller reports whether the next value is preceded by a byte order mark or by zero bytes, and drops them. Joined
+// files have such marks, and a file whose writer has crashed can have zeros.
+func (j *jsonReader) dropFiller() bool {
+	t, i := j.text, j.valueStart()
+	switch {
+	case t.hasAt(i, byteOrderMark):
+		t.drop(i + len(byteOrderMark))
+	case t.hasAt(i, "\x00"):
+		t.drop(len(t.held) - len(bytes.TrimLeft(t.held[i:], "\x00")))
+	default:
 		return false
 	}
-	j.text.drop(i + len(byteOrderMark))
 	return true
 }
 
@@ -158,6 +163,9 @@ func (j *jsonReader) readEvent() (Batch, error) {
 	t.drop(j.index(j.values.InputOffset()) - len(value))
 	if a != nil {
 		a.elements++
+	}
+	if t.isGarbled(value) {
+		return Batch{}, &LineError{t.line, errWrongEncoding, true}
 	}
 	event, err := j.event(value)
 	if err == nil {

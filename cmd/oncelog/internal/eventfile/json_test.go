@@ -16,12 +16,14 @@ import (
 func TestKeepGoingInJSON(t *testing.T) {
 	t.Parallel()
 	cases := map[string][]string{
-		"[" + first + ",\n{},\n" + third + "]": {"skipped line 2: id is missing", first, third},
-		"started\n" + first:                    {"skipped line 1: not JSON", first},
-		"[INFO] started\n" + first:             {"skipped line 1: not JSON", first},
-		first + "\n{\"id\":\n" + third:         {first, "skipped line 2: not JSON: the line ends within an event", third},
-		first + "\n{\"id\":\n":                 {first, "skipped line 2: the input ends within an event"},
-		"{\n\n\n" + third + "\n":               {"skipped line 1: not JSON: the line ends", third},
+		"[" + first + ",\n{},\n" + third + "]":            {"skipped line 2: id is missing", first, third},
+		"started\n" + first:                               {"skipped line 1: not JSON", first},
+		"[INFO] started\n" + first:                        {"skipped line 1: not JSON", first},
+		first + "\n{\"id\":\n" + third:                    {first, "skipped line 2: not JSON: the line ends within an event", third},
+		first + "\n{\"id\":\n":                            {first, "skipped line 2: the input ends within an event"},
+		"{\n\n\n" + third + "\n":                          {"skipped line 1: not JSON: the line ends", third},
+		first + "\x00\n\x00\x00\n\x00" + third + "\n\x00": {first, third},
+		"{x\n\x00\x00" + third:                            {"skipped line 1: not JSON", third},
 		// An object within a broken event must never become an event.
 		"{\n  \"id\": x,\n  \"lines\": [\n    {\"id\": 9}\n  ]\n}\n" + third: {"skipped line 2: not JSON", third},
 		"{\"id\": x, \"line\":\n  {\"id\": 9}\n \n}\n" + third:               {"skipped line 1: not JSON", "skipped line 2: it's indented", "skipped line 4: not JSON", third},
@@ -31,7 +33,7 @@ func TestKeepGoingInJSON(t *testing.T) {
 		`{"of":"b"}`:         "id is missing",
 		"{\"id\":\"\xff\"}":  "is not UTF-8",
 		"\xff":               "not JSON",
-		"\x00\x00":           "not JSON",
+		"\x00x":              "not JSON",
 		`{"id":"2`:           "not JSON: the line ends within an event",
 		`{"id":"2",`:         "not JSON: the line ends within an event",
 		`{"id":"2"`:          "not JSON: the line ends within an event",

@@ -1,7 +1,6 @@
 package eventfile
 
 import (
-	"cmp"
 	"encoding/csv"
 	"errors"
 	"io"
@@ -18,6 +17,8 @@ type rowReader struct {
 	separator string
 	// lazyQuotes keeps a quote that neither begins nor ends a field, even if it isn't doubled.
 	lazyQuotes bool
+	// noQuotes makes each line a row, and a quote an ordinary character.
+	noQuotes bool
 	// trims removes the white space around each field.
 	trims  bool
 	parser *csv.Reader
@@ -35,11 +36,37 @@ type quoteError struct {
 
 func (*quoteError) Error() string {
 	return "a quote is misplaced or never closed; put the whole field in quotes and double each quote in it, " +
-		"or add --trim if spaces follow the separators"
+		"or add --trim if spaces follow the separators; " + adviceOnQuotes
 }
 
+const adviceOnQuotes = "if the table doesn't quote its fields, add --quotes none"
+
 // read returns the fields of the next row. With an error, it returns the fields that it has found.
-func (r *rowReader) read() ([]string, error) {
+func (r *rowReader) read() (fields []string, err error) {
+	r.endings = r.endings[:0]
+	if r.noQuotes {
+		fields, err = r.split()
+	} else {
+		fields, err = r.parse()
+	}
+	if r.trims {
+		for i := range fields {
+			fields[i] = strings.TrimSpace(fields[i])
+		}
+	}
+	return fields, err
+}
+
+// split reads a row without quoted fields.
+func (r *rowReader) split() ([]string, error) {
+	if err := r.nextLine(); err != nil {
+		return nil, err
+	}
+	return strings.Split(r.line, r.separator), nil
+}
+
+// parse reads a row whose fields may be quoted.
+func (r *rowReader) parse() ([]string, error) {
 	if r.parser == nil {
 		r.parser = csv.NewReader(r)
 		r.parser.Comma, _ = utf8.DecodeRuneInString(r.separator)
@@ -47,7 +74,6 @@ func (r *rowReader) read() ([]string, error) {
 		r.parser.LazyQuotes = r.lazyQuotes
 		r.parser.TrimLeadingSpace = r.trims && !unicode.IsSpace(r.parser.Comma) // or it would drop empty fields
 	}
-	r.endings = r.endings[:0]
 	fields, err := r.parser.Read()
 	if misplaced, ok := errors.AsType[*csv.ParseError](err); ok {
 		rest := r.line[min(misplaced.Column-1, len(r.line)):]
@@ -61,9 +87,6 @@ func (r *rowReader) read() ([]string, error) {
 	for i, field := range fields {
 		if strings.Contains(field, "\n") {
 			fields[i], endings = withEndings(field, endings)
-		}
-		if r.trims {
-			fields[i] = strings.TrimSpace(fields[i])
 		}
 	}
 	return fields, err
@@ -83,6 +106,11 @@ func (r *rowReader) Read(p []byte) (int, error) {
 	if r.unread == "" {
 		if err := r.nextLine(); err != nil {
 			return 0, err
+		}
+		r.unread = r.line + "\n"
+		// The parser would skip an empty line, and the text would lose the number of the row's first line.
+		if r.line == "" && len(r.endings) == 1 {
+			r.unread = `""` + "\n"
 		}
 	}
 	n := copy(p, r.unread)
@@ -105,10 +133,8 @@ func (r *rowReader) nextLine() error {
 	r.line = strings.TrimRight(string(line), "\r\n")
 	r.endings = append(r.endings, string(line[len(r.line):]))
 	if len(r.endings) == 1 {
-		// The parser would skip an empty line, and the text would lose the number of the row's first line.
-		r.line = cmp.Or(strings.TrimLeft(r.line, "\r"+byteOrderMark), `""`)
+		r.line = strings.TrimLeft(r.line, "\r"+byteOrderMark)
 	}
-	r.unread = r.line + "\n"
 	return nil
 }
 

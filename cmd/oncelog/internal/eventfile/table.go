@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
 // table turns the rows of a table into payloads. Each column becomes a field, which contains a string
@@ -238,14 +239,7 @@ var booleans = map[string]string{
 }
 
 // flagValue returns a list of columns as a person must type it in a shell.
-func flagValue(columns ...string) string { return inShell(flagtype.Join(columns...)) }
-
-func inShell(word string) string {
-	if strings.ContainsAny(word, " \"'()[]{}$&|;<>*?#!\\`") {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return word
-}
+func flagValue(columns ...string) string { return shellwords.Quote(flagtype.Join(columns...)) }
 
 // TypeAdvice explains what to do if a schema rejects cells of a row because they are strings, or returns
 // "". A node has found the faults in the row's event, such as "/payload/tokens must be an integer".

@@ -24,7 +24,9 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 func (e *LineError) Unwrap() error { return e.Err }
 
 // HasBetterRemedy reports whether an error names a remedy that keeps its line, so nobody should be told to skip it.
-func HasBetterRemedy(err error) bool { return errors.Is(err, errNotUTF8) || errors.Is(err, errWrapper) }
+func HasBetterRemedy(err error) bool {
+	return errors.Is(err, errNotUTF8) || errors.Is(err, errWrongEncoding) || errors.Is(err, errWrapper)
+}
 
 var errLongEvent = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
 
@@ -39,6 +41,8 @@ type text struct {
 	err error
 	// loneCR is set if a carriage return ends a line even without a line feed, as on old Macs.
 	loneCR bool
+	// lacksReplacement is set if the source's encoding can't contain U+FFFD.
+	lacksReplacement bool
 	// acceptsUnfinished, if set, decides whether readLine returns a last line that has no line break.
 	acceptsUnfinished func(line int) bool
 

@@ -38,9 +38,7 @@ func (p *publication) checkFile(ctx context.Context, input io.Reader, how *event
 	case err == nil:
 		return nil
 	}
-	for _, warning := range pass.Warnings {
-		p.say("warning: %s", warning)
-	}
+	p.warn(pass.Warnings)
 	return p.refuse(err)
 }
 

@@ -114,6 +114,12 @@ func (p *publication) say(format string, args ...any) {
 	p.Console.Say(format, args...)
 }
 
+func (p *publication) warn(warnings []string) {
+	for _, warning := range warnings {
+		p.say("warning: %s", warning)
+	}
+}
+
 type batchPublisher interface {
 	PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
 	Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error)
@@ -151,9 +157,7 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 	}()
 	for {
 		b, err := events.Next(reading)
-		for _, warning := range b.Warnings {
-			p.say("warning: %s", warning)
-		}
+		p.warn(b.Warnings)
 		switch {
 		case errors.Is(err, io.EOF):
 			p.findMissingNotices(ctx)
@@ -170,6 +174,11 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 		}
 		p.isTable = events.IsTable()
 		p.rewrites.HasTimestamps = !b.LacksTime
+		if p.log == nil && len(b.Events) > 0 {
+			if err := p.begin(ctx, events, &b.Events[0]); err != nil {
+				return err
+			}
+		}
 		if err := p.publish(ctx, b); err != nil {
 			return err
 		}
@@ -181,14 +190,23 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 	}
 }
 
+// begin prepares the request with the first event of the input.
+func (p *publication) begin(ctx context.Context, events *eventfile.Batches, first *oncelog.Event) error {
+	log, err := p.connect(ctx)
+	if err != nil {
+		return err
+	}
+	p.log = log
+	p.restamp = p.restampWarning(ctx, log)
+	if !p.chainsRows {
+		return nil
+	}
+	return p.checkHeader(ctx, log, events, first)
+}
+
 // publish publishes the events of a batch, and shows their receipts. With --keep-going, it leaves
 // out the events that a node rejects.
 func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error) {
-	if p.log == nil && len(b.Events) > 0 {
-		if p.log, err = p.connect(ctx); err != nil {
-			return err
-		}
-	}
 	p.warnOfRestamping(&b)
 	b, err = p.withoutNotices(ctx, b)
 	if err != nil {
@@ -292,7 +310,7 @@ func (p *publication) withKeepGoing(err error) error {
 // connect returns a client that waits for nodes that are down. It fails if none of them listens
 // now, because the addresses may be wrong. An interrupt doesn't end this check: what was read
 // before it is still published.
-func (p *publication) connect(ctx context.Context) (batchPublisher, error) {
+func (p *publication) connect(ctx context.Context) (*client.Client, error) {
 	if err := p.Targets.CheckRunning(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
@@ -300,12 +318,7 @@ func (p *publication) connect(ctx context.Context) (batchPublisher, error) {
 	if p.isCopy {
 		options = append(options, cli.Lenient())
 	}
-	log, err := p.Targets.Open(options...)
-	if err != nil {
-		return nil, err
-	}
-	p.restamp = p.restampWarning(ctx, log)
-	return log, nil
+	return p.Targets.Open(options...)
 }
 
 const (

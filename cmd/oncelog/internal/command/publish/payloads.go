@@ -94,6 +94,7 @@ func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
 // readOptions returns how to read an input. If payloads is set, the input contains only payloads.
 func (o *publishOptions) readOptions(payloads *eventfile.Payloads) (how eventfile.Options, err error) {
 	how = eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder), Zone: o.zone, AsIs: o.asIs}
+	how.NoQuotes = o.quotes == "none"
 	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
 	if o.encoding == "" {
 		return how, nil

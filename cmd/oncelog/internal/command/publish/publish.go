@@ -44,6 +44,7 @@ type publishOptions struct {
 	asIs     bool
 	// encoding applies to an input without a byte order mark.
 	encoding string
+	quotes   string
 	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
 	numbers, booleans []string
 	decimal           string
@@ -96,12 +97,14 @@ With --event-id-from, the input contains only payloads: JSON objects, or CSV
 whose columns become fields. The named field is the event_id, so it is safe to
 run the command again. Cells are strings, except in the columns that --numbers
 and --booleans name. For numbers such as 1.200,50, add --decimal comma. To
-remove the spaces around cells, add --trim.
+remove the spaces around cells, add --trim. If the table doesn't quote its cells,
+add --quotes none.
 
 With --rows, the input is such a table without a column of ids. A second run
 stores only the rows that were appended. But if you edit, insert or remove a
 row, or change --source, that row and all later ones are stored again. If
-new rows appear at the top, add --any-order from the first run on.
+new rows appear at the top, add --any-order from the first run on. Give each
+kind of table its own --source, because the command stops if the header changes.
 
 With --lines, the input is a log file. A line with a JSON object is a payload,
 and any other line becomes {"message": "..."}. You must add --source. A second
@@ -141,6 +144,8 @@ func (o *publishOptions) dispatch(cmd *cobra.Command, c *console.Console, args [
 		return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from or --rows, and leave out --lines")
 	case o.trim && !isTable:
 		return cli.Usagef("--trim is for a table: add --event-id-from or --rows, and leave out --lines")
+	case o.quotes == "none" && !isTable && (o.lines || o.event.Topic != ""):
+		return cli.Usagef("--quotes is for a table: add --event-id-from or --rows, and leave out --lines")
 	case o.anyOrder && !o.chainsRows:
 		return cli.Usagef("--any-order is for a table without ids: add --rows")
 	case o.wholeLines && !isTable && !o.lines:
@@ -197,6 +202,7 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flags.BoolVar(&o.trim, "trim", false, "remove the spaces around each cell of a table")
 	flags.StringVar(&o.encoding, "encoding", "", "encoding of a file without a byte order mark, such as windows-1252 (default UTF-8)")
+	flagtype.ChoiceVar(flags, &o.quotes, "quotes", "quotes that can enclose the cells of a table", "double", "none")
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
 	o.decimal = ""

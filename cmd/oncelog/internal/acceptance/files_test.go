@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -62,7 +61,7 @@ func savedForms(t *testing.T, text string) map[string]string {
 func doWithFile(t *testing.T, line, content string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+	saveFinished(t, file, content)
 	r := do(t, "", strings.Fields(strings.ReplaceAll(line, "FILE", file))...)
 	return strings.ReplaceAll(fmt.Sprintf("status %d\n%s%s", r.status, r.out, r.err), file, "FILE")
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,8 +28,15 @@ func (l loader) args(input, flags string) []string {
 
 func (l loader) save(text string) string {
 	file := filepath.Join(l.t.TempDir(), "file")
-	require.NoError(l.t, os.WriteFile(file, []byte(text), 0o600))
+	saveFinished(l.t, file, text)
 	return file
+}
+
+// saveFinished writes a file that is old enough for publish not to wait for the end of its last line.
+func saveFinished(t *testing.T, file, text string) {
+	t.Helper()
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	require.NoError(t, os.Chtimes(file, time.Time{}, time.Now().Add(-time.Hour)))
 }
 
 func (l loader) file(text, flags string) result { return do(l.t, "", l.args(l.save(text), flags)...) }
@@ -39,12 +47,14 @@ func (l loader) events() string {
 	return good(l.t, "", "events", "--json", "--topic", l.topic, "--targets", l.url)
 }
 
-// loads requires that a file is published without a warning, and returns the topic's events.
+// loads requires that a file is published, and returns the topic's events. Only --as-is may cause a warning.
 func (l loader) loads(text, flags string) string {
 	l.t.Helper()
 	r := l.file(text, flags)
 	require.Equal(l.t, cli.ExitGood, r.status, r.err)
-	require.NotContains(l.t, r.err, "warning")
+	if !strings.Contains(flags, "--as-is") {
+		require.NotContains(l.t, r.err, "warning")
+	}
 	return l.events()
 }
 
@@ -79,7 +89,7 @@ func TestADoubtfulFileStoresNothing(t *testing.T) {
 		},
 		"thousands": {"id,usd\n1,\"1,650.25\"\n", byID, "--numbers usd --decimal point", "--numbers usd --decimal point", `"usd":1650.25}`},
 		"codes":     {"id,code\n1,\"1,200\"\n", byID, "--as-is", "--as-is", `"code":"1,200"}`},
-		"spaces":    {"id,customer\n1,acme\n2, bolt\n", byID, "line 3: .*--trim", "--trim", `"customer":"bolt"}`},
+		"spaces":    {"id,customer\n1,acme\n2, bolt\n3, bolt\n", byID, "line 3: .*--trim", "--trim", `"customer":"bolt"}`},
 		"zone":      {"id,at\n1,2026-07-01 00:20:00\n", timed, "--zone", "--zone Europe/Amsterdam", `"2026-06-30T22:20:00Z"`},
 		"midnight":  {"id,at\n1,2026-07-01 00:00:00\n", timed, "--zone", "--as-is", `"2026-07-01T00:00:00Z"`},
 		"log-zone":  {`{"at":"2026-07-01 00:20"}` + "\n", "--lines --source web1 --timestamp-from at", "--zone", "--zone UTC", `"2026-07-01T00:20:00Z"`},
@@ -95,13 +105,13 @@ func TestADoubtfulFileStoresNothing(t *testing.T) {
 		"euros":         {"id;n\n1;12,50 €\n", byID, "--numbers n --decimal comma", "--numbers n --decimal comma", `"n":12.50}`},
 		"descending":    {"day,n\n2026-11-02,1\n2026-11-01,1\n", "--rows", "column day descend.*--any-order", "--any-order", `"2026-11-01"`},
 		"descends-late": {
-			"n,day\n" + numbered(150, ",2026-11-02") + "0,2026-11-01\n", "--rows", "--any-order", "--any-order", `"2026-11-02"`,
+			"n,day\n" + numbered(150, ",2026-11-02") + numbered(51, ",2026-11-01"), "--rows", "--any-order", "--any-order", `"2026-11-02"`,
 		},
 		"joined": {
 			"call,n\na,1\nb,1\ncall,n\nb,1\n", "--rows --any-order", "line 5: .*load each download on its own", "--as-is", `"call":"b"`,
 		},
 		"implied-zone": {
-			"id,timestamp\n1,2026-11-02 10:00\n", byID, "--zone .*--timestamp now\n.*--as-is, and --timestamp-from timestamp",
+			"id,timestamp\n1,2026-11-02 10:00\n", byID, "--zone .*--timestamp now\n.*--as-is",
 			"--timestamp now", `"2026-11-02 10:00"}`,
 		},
 		"unused-zone": {"id,at\n1,2026-07-01 00:20\n", byID + " --zone Asia/Tokyo", "--timestamp-from", "--timestamp-from at", `"2026-06-30T15:20:00Z"`},
@@ -135,10 +145,8 @@ func TestTheTimesOfRows(t *testing.T) {
 			require.Contains(t, loader{t, url, topic}.loads(c.file, "--event-id-from id "+c.flags), `"timestamp":"`+c.want+`","source"`)
 		})
 	}
-	for topic, flag := range map[string]string{"now": "--timestamp now", "as-is": "--as-is"} {
-		events := loader{t, url, topic}.loads("id,timestamp\n1,2020-11-02T10:00:00Z\n", "--event-id-from id "+flag)
-		require.NotContains(t, events, `"timestamp":"2020-11-02T10:00:00Z","source"`)
-	}
+	events := loader{t, url, "now"}.loads("id,timestamp\n1,2020-11-02T10:00:00Z\n", "--event-id-from id --timestamp now")
+	require.NotContains(t, events, `"timestamp":"2020-11-02T10:00:00Z","source"`)
 }
 
 func TestEachEventGetsItsOwnCurrentTime(t *testing.T) {
@@ -189,7 +197,7 @@ func TestOneMessageHasAllFlags(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
 	l := loader{t, url, "usage"}
-	const file = "Datum;Zeit;Kunde;Menge;Betrag\n03.07.2026;00:20;acme;1;3 €\n02.07.2026;10:00; bolt;1.200;12,50 €\n"
+	const file = "Datum;Zeit;Kunde;Menge;Betrag\n03.07.2026;00:20; acme;1;3 €\n02.07.2026;10:00; bolt;1.200;12,50 €\n"
 	flags := "--rows --timestamp-from Datum --timestamp-from Zeit"
 	said := l.refuses(file, flags)
 	for _, advice := range regexp.MustCompile(`--(numbers \w+ --decimal \w+|trim|any-order|zone Europe/Berlin|date-order dmy)`).FindAllString(said, -1) {

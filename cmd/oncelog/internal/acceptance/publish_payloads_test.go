@@ -1,7 +1,6 @@
 package acceptance
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -16,7 +15,7 @@ func TestPublishAFileOfPayloads(t *testing.T) {
 	node := startCommand(t, serveArgs(t.TempDir())...)
 	target := "--targets=" + node.err.Find(t, `serves (http://[0-9.:]+);`)
 	file := filepath.Join(t.TempDir(), "orders.csv")
-	require.NoError(t, os.WriteFile(file, []byte("order_id,total\n17,3\n18,4"), 0o600))
+	saveFinished(t, file, "order_id,total\n17,3\n18,4")
 	f := do(t, "", "publish", target, "-t", "order", file)
 	require.Equal(t, cli.ExitUsage, f.status)
 	require.Contains(t, f.err, "the argument is a payload and not a file; if each line or row of the file is a payload, name the field that identifies it, as in --event-id-from /order_id")
@@ -49,7 +48,7 @@ func TestPublishDatesAsSpreadsheetsSaveThem(t *testing.T) {
 	address, _ := startNode(t)
 	file := filepath.Join(t.TempDir(), "orders.csv")
 	publish := func(rows string, flags ...string) result {
-		require.NoError(t, os.WriteFile(file, []byte("id;at\n"+rows), 0o600))
+		saveFinished(t, file, "id;at\n"+rows)
 		return do(t, "", append([]string{
 			"publish", file, "--targets", address, "-t", "order", "--event-id-from", "id", "--timestamp-from", "at",
 		}, flags...)...)

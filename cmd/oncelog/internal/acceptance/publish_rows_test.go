@@ -15,7 +15,7 @@ func TestPublishATableWithoutIDs(t *testing.T) {
 	t.Parallel()
 	want := commandsAtNewNode(t)
 	file := filepath.Join(t.TempDir(), "usage.csv")
-	save := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }
+	save := func(text string) { saveFinished(t, file, text) }
 	const totals = "aggregate usage --sum usd --by customer --output csv"
 	publish := "publish -t usage " + file
 
@@ -52,7 +52,7 @@ func TestPublishATableWhoseNewestRowsComeFirst(t *testing.T) {
 	t.Parallel()
 	want := commandsAtNewNode(t)
 	file := filepath.Join(t.TempDir(), "usage.csv")
-	save := func(rows string) { require.NoError(t, os.WriteFile(file, []byte("day,usd\n"+rows), 0o600)) }
+	save := func(rows string) { saveFinished(t, file, "day,usd\n"+rows) }
 	publish := "publish -t usage --rows --any-order " + file
 
 	save("2026-11-02,1\n2026-11-02,1\n2026-11-01,3\n")
@@ -90,11 +90,11 @@ func TestPublishAFileThatIsStillBeingWritten(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "usage.csv")
 	for topic, flag := range map[string]string{"a": "--rows", "b": "--lines --source web1", "c": "--event-id-from customer"} {
 		publish := "publish " + file + " " + flag + " -t " + topic
-		require.NoError(t, os.WriteFile(file, []byte("customer,usd\r\nglobex,3\r\nacme,25"), 0o600))
+		saveFinished(t, file, "customer,usd\r\nglobex,3\r\nacme,25")
 		want(publish+".plain", cli.ExitGood, "line 3 has no line break", "--whole-lines")
 		want(publish+" --whole-lines", cli.ExitGood, "line 3 has no line break yet")
 
-		require.NoError(t, os.WriteFile(file, []byte("customer,usd\r\nglobex,3\r\nacme,2500\r"), 0o600))
+		saveFinished(t, file, "customer,usd\r\nglobex,3\r\nacme,2500\r")
 		require.NotContains(t, want(publish+" --whole-lines", cli.ExitGood, "stored 1,", "conflicts 0"), "warning")
 		require.NotContains(t, want("events --output json --topic "+topic, cli.ExitGood, `2500"}`), `25"}`)
 	}

@@ -30,7 +30,7 @@ func TestPublishStopsAtAWrapper(t *testing.T) {
 	url, _ := startNode(t)
 	publish := func(input, flags string) result {
 		file := filepath.Join(t.TempDir(), "trail.json")
-		require.NoError(t, os.WriteFile(file, []byte(input), 0o600))
+		saveFinished(t, file, input)
 		return do(t, "", append(strings.Fields(flags), "--targets", url, file)...)
 	}
 	above := func(size int) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"time"
 
 	"golang.org/x/text/encoding"
@@ -59,7 +60,7 @@ type Options struct {
 	// doubtful, and in UTC.
 	DateOrder DateOrder
 	Zone      *time.Location
-	// AsIs accepts all doubts, and only takes timestamps from [Payloads.Time].
+	// AsIs turns all doubts into warnings.
 	AsIs bool
 	// Encoding applies to a text without a byte order mark. If it's nil, the text is in UTF-8.
 	Encoding encoding.Encoding
@@ -69,10 +70,17 @@ type Options struct {
 	KeepGoing bool
 	// Unbatched returns each event immediately, for a person who types them.
 	Unbatched bool
+	// IsGrowing, if set, reports whether someone is still writing the input. It's only called if the last line of a table
+	// or a log file has no line break, and must always return the same result.
+	IsGrowing func() bool
 
-	// isFile is set for both passes over a file. seenDates is what the [FirstPass] has found.
-	isFile    bool
-	seenDates evidence
+	// file is set for both passes over a file, and isChecked for the second one.
+	file      *io.SectionReader
+	isChecked bool
+	// The remaining fields have what the [FirstPass] has found, and the subjects of its warnings.
+	seenDates   evidence
+	impliedTime []Field
+	reported    map[string]bool
 }
 
 // Batches reads events from a text and groups them into requests.
@@ -115,7 +123,7 @@ func NewBatches(source io.Reader, o Options) *Batches {
 	if o.Unbatched {
 		b.most = 1
 	}
-	b.findings.asIs = o.AsIs
+	b.findings = findings{asIs: o.AsIs, subjects: maps.Clone(o.reported)}
 	b.dates = newDates(o, &b.findings)
 	b.awaitsTrend = o.Payloads != nil && o.Payloads.Rows && !o.Payloads.AnyOrder && !o.AsIs
 	return b
@@ -210,11 +218,14 @@ func (b *Batches) readValue() (Batch, error) {
 	v, err := b.input.read()
 	invalid, ok := errors.AsType[*LineError](err)
 	if !ok {
-		v.LacksTime = v.LacksTime || len(v.Events) > 0 && b.dates.areUnused()
+		if _, isLog := b.input.(*lineReader); !isLog {
+			v.LacksTime = len(v.Events) > 0 && b.dates.areUnused()
+		}
 		return v, err
 	}
 	// Skipping would drop all of the input's dates, or all events in a wrapper.
-	if errors.As(err, new(orderError)) || errors.Is(err, errWrapper) && !b.options.AsIs {
+	if errors.As(err, new(orderError)) || errors.As(err, new(lateTimeError)) ||
+		errors.Is(err, errWrapper) && !b.options.AsIs && b.options.mayOnlyWrap() {
 		invalid.Skippable = false
 	}
 	if invalid.Skippable && b.options.KeepGoing {

@@ -14,39 +14,92 @@ type column struct {
 	name string
 	// isNumbers is set for one of the Numbers, and isText unless a flag names the column.
 	isNumbers, isText bool
-	// hasSpaces and isMisread are set once there is such a doubt.
-	hasSpaces, isMisread bool
+	// filled counts the cells that aren't empty. numbers counts the numbers among them, including misread ones, and
+	// spaced those with spaces around them.
+	filled, numbers, spaced int
+	// misread and padded are the first such cells that haven't been judged, or nil.
+	misread, padded *oddCell
+	// isMisread is set once a cell was, and mark reads that cell.
+	isMisread bool
+	mark      DecimalMark
 	// currency is the column's first currency sign.
 	currency string
 	// unfit has the decimal marks that can't read one of the cells.
 	unfit map[DecimalMark]bool
 }
 
-// doubtCells looks for cells that totals and conditions would misread. It only gets valid rows, because the others
-// aren't stored.
-func (t *table) doubtCells(r row) {
+// oddCell is a cell that totals or conditions would misread.
+type oddCell struct {
+	line          int
+	text, problem string
+}
+
+// isNumeric reports whether most of the column's cells are numbers. Free text contains an amount now and then too.
+func (c *column) isNumeric() bool { return 2*c.numbers > c.filled }
+
+// noteCells looks for odd cells. It only gets valid rows, because the others aren't stored.
+func (t *table) noteCells(r row) {
+	// The first pass has judged all cells. The second only needs them to tell which of the Numbers are ambiguous.
+	if t.dates.options.isChecked && (len(t.Numbers) == 0 || t.Decimal != 0) {
+		return
+	}
 	if t.columns == nil {
 		t.begin(r)
 	}
-	var spaced []string
-	var example string
 	for i, cell := range r.fields {
 		c, trimmed := &t.columns[i], strings.Trim(cell, " \t\u00a0")
 		c.noteFit(trimmed)
 		if !c.isText || trimmed == "" {
 			continue
 		}
-		t.doubtNumber(c, trimmed, t.pointMayGroup(r))
-		// People type a space after each separator.
-		if trimmed != cell && !c.hasSpaces {
-			c.hasSpaces = true
-			spaced = append(spaced, c.name)
-			example = cmp.Or(example, strings.Clone(cell))
+		c.filled++
+		t.noteNumber(c, trimmed, t.pointMayGroup(r))
+		if trimmed != cell {
+			c.spaced++
+			t.keepFirst(&c.padded, cell, "")
 		}
 	}
+	// A pipe must stop before it stores a doubtful row, so the rows so far decide.
+	if t.dates.options.file == nil {
+		t.judgeCells()
+	}
+}
+
+func (t *table) keepFirst(first **oddCell, cell, problem string) {
+	if *first == nil {
+		*first = &oddCell{t.findings.text.line, strings.Clone(cell), problem} // or it would keep its whole row in memory
+	}
+}
+
+// judgeCells doubts the odd cells that are typical of their columns, and warns about the others.
+func (t *table) judgeCells() {
+	const spaces = "line %d: the cells of %s keep the spaces around them, so %.40q differs from %.40q in totals and " +
+		"conditions; add --trim"
+	var spaced []string
+	var example *oddCell
+	for i := range t.columns {
+		c := &t.columns[i]
+		if m := c.misread; m != nil {
+			report := t.findings.warn
+			if c.isNumeric() {
+				report = t.findings.addDoubt
+			}
+			report("numbers in "+c.name, "line %d: %s %.40q %s; %s", m.line, c.name, m.text, m.problem, numberRemedy{t, c, m.text})
+		}
+		switch p := c.padded; {
+		case p == nil:
+		case 2*c.spaced <= c.filled:
+			t.findings.warn("spaces in "+c.name, spaces, p.line, c.name, p.text, strings.TrimSpace(p.text))
+		case t.findings.isNew("many spaces in " + c.name):
+			// People type a space after each separator, so one doubt names all such columns.
+			spaced = append(spaced, c.name)
+			example = cmp.Or(example, p)
+		}
+		c.misread, c.padded = nil, nil
+	}
 	if spaced != nil {
-		t.findings.doubt("spaces in "+spaced[0], "the cells of %s keep the spaces around them, so %.40q differs "+
-			"from %.40q in totals and conditions; add --trim", strings.Join(spaced, ", "), example, strings.TrimSpace(example))
+		names := strings.Join(spaced, ", ")
+		t.findings.addDoubt("spaces in "+spaced[0], spaces, example.line, names, example.text, strings.TrimSpace(example.text))
 	}
 }
 
@@ -56,6 +109,10 @@ func (t *table) begin(r row) {
 		isNumbers := includes(t.Numbers, name)
 		isNamed := isNumbers || includes(t.Booleans, name) || includes(t.IDs, name) || includes(t.timeFields(), name)
 		t.columns = append(t.columns, column{name: name, isNumbers: isNumbers, isText: !isNamed, unfit: map[DecimalMark]bool{}})
+	}
+	t.findings.judge = func() {
+		t.judgeCells()
+		t.doubtOrder()
 	}
 	if t.dates.areUnused() && t.Timestamp.IsZero() && !t.IsNow {
 		t.findings.doubts.unusedTime = timeFlags(r)
@@ -89,26 +146,30 @@ func (c *column) noteFit(cell string) {
 	}
 }
 
-// doubtNumber adds a doubt if a person would read a cell as a number, but totals would skip or misread it.
-func (t *table) doubtNumber(c *column, cell string, pointMayGroup bool) {
-	if c.isMisread || !mayBeNumber(cell) {
+// noteNumber counts a cell that a person would read as a number, and notes if totals would skip or misread it.
+func (t *table) noteNumber(c *column, cell string, pointMayGroup bool) {
+	if !mayBeNumber(cell) {
 		return
 	}
 	problem, mark := misreading(cell, pointMayGroup)
+	if problem != "" || isJSONNumber(cell) {
+		c.numbers++
+	}
 	if problem == "" {
 		return
 	}
-	c.isMisread = true
-	// Earlier versions took no hint from an amount with a currency, and --as-is must accept what they did.
-	if mark == DecimalComma && (!t.findings.asIs || !strings.ContainsFunc(cell, isCurrency)) {
-		t.hasDecimalCommas = true
+	t.keepFirst(&c.misread, cell, problem)
+	if c.isMisread {
+		return
 	}
-	t.likelyMark = cmp.Or(t.likelyMark, mark)
-	cell = strings.Clone(cell) // or it would keep its whole row in memory
-	t.findings.doubt("numbers in "+c.name, "%s %.40q %s; %s", c.name, cell, problem, numberRemedy{t, c, cell})
+	c.isMisread, c.mark = true, mark
+	// Earlier versions took no hint from an amount with a currency, and --as-is must accept what they did.
+	if mark == DecimalComma && c.isNumeric() && (!t.findings.asIs || !strings.ContainsFunc(cell, isCurrency)) {
+		t.withCommas = c
+	}
 }
 
-// numberRemedy is the advice about a misread cell. It fits all rows that have been read when it's printed.
+// numberRemedy is the advice about a misread cell. It's only worked out if it's printed.
 type numberRemedy struct {
 	table  *table
 	column *column
@@ -130,18 +191,23 @@ func (t *table) bestMark() DecimalMark {
 		return t.Decimal
 	}
 	lead := 0 // of the comma over the point
+	var likely DecimalMark
 	for _, c := range t.columns {
+		counts := c.isMisread && c.isNumeric()
+		if counts {
+			likely = cmp.Or(likely, c.mark)
+		}
 		switch {
 		case c.isNumbers && c.unfit[DecimalComma]:
 			return DecimalPoint
-		case !c.isMisread || c.unfit[DecimalComma] == c.unfit[DecimalPoint]:
+		case !counts || c.unfit[DecimalComma] == c.unfit[DecimalPoint]:
 		case c.unfit[DecimalPoint]:
 			lead++
 		default:
 			lead--
 		}
 	}
-	if lead > 0 || lead == 0 && t.likelyMark == DecimalComma {
+	if lead > 0 || lead == 0 && likely == DecimalComma {
 		return DecimalComma
 	}
 	return DecimalPoint

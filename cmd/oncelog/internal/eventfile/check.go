@@ -12,22 +12,37 @@ type FirstPass struct {
 	Partial bool
 	// Progress is called with the number of events so far.
 	Progress func(events int)
-	// Warnings is set by Check. The second pass repeats them, so they only matter if there is none.
+	// Warnings is set by Check. The second pass doesn't repeat them.
 	Warnings []string
 }
 
-// Check reads a file, and returns its doubts as a [*DoubtError], joined with its first invalid line. It updates o with
-// the order of the file's dates. If ctx ends, Check returns its error.
-func (f *FirstPass) Check(ctx context.Context, file io.Reader, o *Options) error {
-	o.isFile = true
-	b := NewBatches(file, *o)
-	b.dates.isSurvey = true
-	o.seenDates = b.dates.seen
+// Check reads a file, and returns its doubts as a [*DoubtError], joined with its first invalid line. It prepares o for
+// the second pass, which must read the same bytes. If ctx ends, Check returns its error.
+func (f *FirstPass) Check(ctx context.Context, file *io.SectionReader, o *Options) error {
+	o.file = file
+	b := NewBatches(o.reopen(), *o)
+	b.dates.isSurvey = !b.dates.isPerLine
 	err := f.readAll(ctx, b)
-	f.Warnings = b.findings.takeWarnings()
+	if late, ok := errors.AsType[lateTimeError](err); ok {
+		// The rows before it are invalid, which only shows now. So start over with that field.
+		o.impliedTime = []Field{late.field}
+		return f.Check(ctx, file, o)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	err = f.judge(b, err)
+	f.Warnings = b.findings.takeWarnings()
+	o.isChecked = true
+	o.seenDates, o.impliedTime, o.reported = b.dates.seen, b.dates.implied, b.findings.subjects
+	return err
+}
+
+// reopen returns a new reader of the whole file.
+func (o *Options) reopen() io.Reader { return io.NewSectionReader(o.file, 0, o.file.Size()) }
+
+// judge returns the faults of an input that has been read until err, or to its end.
+func (f *FirstPass) judge(b *Batches, err error) error {
 	if err != nil && (!f.Partial || !errors.As(err, new(*LineError))) {
 		return errors.Join(b.findings.finish(), err)
 	}

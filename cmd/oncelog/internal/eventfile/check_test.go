@@ -18,7 +18,7 @@ import (
 
 func firstPass(text string, o *Options) error {
 	pass := FirstPass{Partial: o.KeepGoing, Progress: func(int) {}}
-	return pass.Check(context.Background(), strings.NewReader(text), o)
+	return pass.Check(context.Background(), io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), o)
 }
 
 // checked returns the error of a file's first pass, or "".
@@ -81,8 +81,10 @@ func TestAFirstPassKeepsNoRowsAndCanBeCanceled(t *testing.T) {
 		}
 	}}
 	p := &Payloads{Topic: "t", Source: "s", Rows: true}
-	endless := &repeated{"timestamp;customer;eur\n", "14.11.2026 10:00; acme;0,10 €\n"}
-	require.ErrorIs(t, pass.Check(ctx, endless, &Options{Payloads: p}), context.Canceled)
+	table := "timestamp;customer;eur\n" + strings.Repeat("14.11.2026 10:00; acme;0,10 €\n", 150_000)
+	file := io.NewSectionReader(strings.NewReader(table), 0, int64(len(table)))
+	require.ErrorIs(t, pass.Check(ctx, file, &Options{Payloads: p}), context.Canceled)
+	require.Len(t, heap, 2, "the pass ends once it's canceled")
 	require.Less(t, heap[1], heap[0]+400_000, "fewer than eight bytes per row")
 }
 
@@ -115,7 +117,7 @@ func TestAPipeHoldsItsFirstRowsUntilTheyShowTheirOrder(t *testing.T) {
 			pipe, source := io.Pipe()
 			defer func() { require.NoError(t, source.Close()) }()
 			go func() {
-				_, _ = io.WriteString(source, "at,usd\n")
+				_, _ = io.WriteString(source, "timestamp,usd\n")
 				for i := range c.rows {
 					_, _ = fmt.Fprintf(source, "%d,1\n", 1793577600+c.step*i)
 					time.Sleep(10 * time.Millisecond)

@@ -4,12 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -52,52 +48,21 @@ type dates struct {
 	isSurvey   bool
 	needsOrder *LineError
 	hasOthers  bool
-	// mayImply is set until the first payload has decided implied, which then takes the place of [Payloads.Time].
-	mayImply bool
-	implied  []Field
+	// If no flag decides the time, it comes from the field "timestamp". In a log, isPerLine is then set, and each line
+	// decides for itself. In other inputs, mayImply is set until a payload has a time there. implied then takes the
+	// place of [Payloads.Time], unless hasUntimed shows that an earlier payload had none.
+	isPerLine, mayImply, hasUntimed bool
+	implied                         []Field
 }
-
-const adviceOnNow = "to give the events the current time instead, add --timestamp now"
 
 func newDates(o Options, found *findings) *dates {
-	d := &dates{options: o, findings: found, seen: evidence{}}
+	d := &dates{options: o, findings: found, seen: evidence{}, implied: o.impliedTime}
 	maps.Copy(d.seen, o.seenDates)
-	p := o.Payloads
-	d.mayImply = p != nil && !p.Lines && len(p.Time) == 0 && p.Timestamp.IsZero() && !p.IsNow && !o.AsIs
+	if p := o.Payloads; p != nil && len(p.Time) == 0 && p.Timestamp.IsZero() && !p.IsNow {
+		d.isPerLine = p.Lines
+		d.mayImply = !p.Lines && d.implied == nil && !o.isChecked
+	}
 	return d
-}
-
-// imply takes the timestamps from the field "timestamp", in any case, if the first payload has a valid one.
-func (d *dates) imply(payload []byte) {
-	if !d.mayImply {
-		return
-	}
-	d.mayImply = false
-	var members map[string]jsontext.Value
-	_ = json.Unmarshal(payload, &members) // It's a valid object.
-	// In this order, "timestamp" comes before "Timestamp".
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
-		if !strings.EqualFold(name, "timestamp") {
-			continue
-		}
-		field := Field{name, []string{name}}
-		text, _, err := field.of(payload)
-		if err != nil || !isTime(text) {
-			continue
-		}
-		if !isValidTime(text) {
-			d.findings.doubt("--timestamp-from", "%s %.40q can't be read as a time, so the events would get the current time; "+
-				"write it with an offset such as -08:00, or add --timestamp now", name, text)
-			return
-		}
-		d.implied = []Field{field}
-		d.findings.doubts.impliedTime = name
-		return
-	}
-	if zone := d.options.Zone; d.options.DateOrder != "" || zone != nil && zone != time.UTC {
-		d.findings.doubt("--timestamp-from", "the events get the current time, so --zone and --date-order have no effect; "+
-			"add --timestamp-from with the field that has their time")
-	}
 }
 
 // areUnused reports whether the input contains only payloads, and no field has their timestamps.
@@ -134,6 +99,9 @@ func (d *dates) parse(text string) (time.Time, error) {
 		return at, nil
 	}
 	advice := "add --zone with its time zone, such as --zone Europe/Berlin or --zone UTC"
+	if d.isPerLine {
+		return at, errors.New("has no offset; " + advice) // A doubt would stop the log.
+	}
 	if d.implied != nil {
 		advice += "; " + adviceOnNow
 	}

@@ -17,5 +17,6 @@
 // If the input contains only payloads, payloads.go creates their events. field.go finds an id or a
 // time in a payload, and fielduse.go notices if no line of a log file has them. table.go turns a row
 // into a payload, chain.go gives it an id if it has none, and number.go and dates.go read a
-// spreadsheet's numbers and dates. cells.go and trend.go look for doubts, which findings.go collects.
+// spreadsheet's numbers and dates. implied.go finds the time if no flag names it. cells.go, trend.go,
+// wrapper.go and stored.go look for doubts, which findings.go collects.
 package eventfile

@@ -96,19 +96,26 @@ func (f *Field) in(payload jsontext.Value) jsontext.Value {
 
 // of returns the text or the number in this field of a payload.
 func (f *Field) of(payload jsontext.Value) (text string, isNumber bool, err error) {
-	switch value := f.in(payload); value.Kind() {
-	case jsontext.KindInvalid:
+	value := f.in(payload)
+	if value == nil {
 		return "", false, missingError{f, payload}
+	}
+	return f.textOf(value)
+}
+
+// textOf returns the text or the number in a value of this field.
+func (f *Field) textOf(value jsontext.Value) (text string, isNumber bool, err error) {
+	switch value.Kind() {
 	case jsontext.KindNumber:
 		return string(value), true, nil
 	case jsontext.KindString:
 		unquoted, err := jsontext.AppendUnquote(nil, value)
 		if err == nil && len(unquoted) == 0 {
-			err = fmt.Errorf("%s is empty", f)
+			err = fmt.Errorf("%s is empty", f.name)
 		}
 		return string(unquoted), false, err
 	default:
-		return "", false, fmt.Errorf("%s is %.40s, and must be a text or a number", f, value)
+		return "", false, fmt.Errorf("%s is %.40s, and must be a text or a number", f.name, value)
 	}
 }
 

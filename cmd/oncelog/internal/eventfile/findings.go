@@ -2,6 +2,7 @@ package eventfile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -9,7 +10,7 @@ import (
 // not what its author meant. People ignore a message that repeats for each line, so findings keeps only the first about
 // each subject.
 type findings struct {
-	// asIs accepts all doubts.
+	// asIs turns all doubts into warnings.
 	asIs bool
 	// text is the input, whose line is where the current event begins.
 	text     *text
@@ -50,22 +51,25 @@ func (f *findings) takeWarnings() []string {
 	return taken
 }
 
-// doubt adds a doubt about the current event. Its arguments are only formatted at the end.
+// doubt adds a doubt about the current event.
 func (f *findings) doubt(subject, format string, args ...any) {
-	if f.asIs || !f.isNew("doubt about "+subject) {
-		return
-	}
-	line := f.text.line
-	f.doubts.each = append(f.doubts.each, func() string { return fmt.Sprintf("line %d: ", line) + fmt.Sprintf(format, args...) })
+	f.addDoubt(subject, "line %d: "+format, append([]any{f.text.line}, args...)...)
 }
 
 // doubtAllRows adds a doubt that also applies to the rows before the current one.
-func (f *findings) doubtAllRows(text string) {
-	if f.asIs || f.doubts.isAboutAllRows {
-		return
-	}
+func (f *findings) doubtAllRows(format string, args ...any) {
 	f.doubts.isAboutAllRows = true
-	f.doubts.each = append(f.doubts.each, func() string { return text })
+	f.addDoubt("all rows", format, args...)
+}
+
+func (f *findings) addDoubt(subject, format string, args ...any) {
+	subject = "doubt about " + subject
+	switch {
+	case f.asIs:
+		f.warn(subject, format, args...)
+	case f.isNew(subject):
+		f.doubts.each = append(f.doubts.each, fmt.Sprintf(format, args...))
+	}
 }
 
 // finish returns all doubts, or nil.
@@ -81,26 +85,16 @@ func (f *findings) finish() error {
 
 // DoubtError lists the doubts about an input, each with its remedy. [Options.AsIs] accepts them.
 type DoubtError struct {
-	// each describes one doubt. The remedy for a column depends on the rows after the first doubtful one.
-	each           []func() string
+	each           []string
 	isAboutAllRows bool
-	// impliedTime names the field with the timestamps, if no flag does.
-	impliedTime string
 	// unusedTime has the flags for a table's own times, if its events get the current time. That alone doesn't stop it.
 	unusedTime string
 }
 
 func (e *DoubtError) Error() string {
-	var lines []string
-	for _, describe := range e.each {
-		lines = append(lines, describe())
-	}
+	lines := slices.Clone(e.each)
 	if e.unusedTime != "" {
 		lines = append(lines, "the events would get the current time; for the time in each row, add "+e.unusedTime)
 	}
-	last := "to accept what you don't correct, add --as-is"
-	if e.impliedTime != "" {
-		last += ", and --timestamp-from " + e.impliedTime + " to keep using that field"
-	}
-	return strings.Join(append(lines, last), "\n")
+	return strings.Join(append(lines, "to accept what you don't correct, add --as-is"), "\n")
 }

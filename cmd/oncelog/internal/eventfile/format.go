@@ -26,9 +26,9 @@ func open(source io.Reader, o Options, found *findings, d *dates) (eventReader, 
 		return nil, err
 	}
 	found.text = t
+	t.acceptsUnfinished = func(line int) bool { return o.acceptsUnfinished(line, found) }
 	if o.Payloads != nil {
 		o.Payloads = o.Payloads.with(d)
-		t.acceptsUnfinished = func(line int) bool { return o.Payloads.acceptsUnfinished(line, found) }
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
 		return newLineReader(t, o, found), nil

@@ -76,13 +76,12 @@ func (r *lineReader) read() (Batch, error) {
 		if err := r.checkStart(line); err != nil {
 			return Batch{}, err
 		}
-		untimed := r.times.unused
-		event, err := r.event(bytes.TrimRight(line, "\r\n"))
+		event, hasTime, err := r.event(bytes.TrimRight(line, "\r\n"))
 		if err != nil {
 			return Batch{}, &LineError{Line: number, Err: err, Skippable: true}
 		}
 		b := single(event, number)
-		b.LacksTime = r.times.unused > untimed
+		b.LacksTime = !hasTime
 		return b, nil
 	}
 }
@@ -99,32 +98,41 @@ func (r *lineReader) checkStart(line []byte) error {
 	if jsontext.Value(line).IsValid() {
 		id, _ = r.id(line)
 	}
-	if id == "" && isWrapper(r.text.held) {
+	if id == "" && !r.options.isChecked && isWrapper(r.text.held) && r.options.mayOnlyWrap() {
 		r.findings.doubt("wrapper", "%v", errWrapper)
 	}
 	return r.options.checkFirstLine(line)
 }
 
-// event returns the event for a line without its ending.
-func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
+// event returns the event for a line without its ending, and reports whether its timestamp is from the line.
+func (r *lineReader) event(line []byte) (e oncelog.Event, hasTime bool, err error) {
 	e = oncelog.Event{Topic: r.Topic, Source: r.Source, Limits: r.Limits}
 	var isJSON bool
 	if e.Payload, isJSON, err = payloadOfLine(line); err != nil {
-		return e, err
+		return e, false, err
 	}
 	// Lines with an id of their own extend the chain too. If the chain continued from such an id, the
 	// lines after a repeated one would pass for duplicates.
 	r.hash = sha256.Sum256(append(r.hash[:], line...))
-	if e.Timestamp, err = r.timeOf(e.Payload); err != nil {
+	if e.Timestamp, hasTime = r.ownTime(e.Payload, isJSON); !hasTime {
 		e.Timestamp = cmp.Or(r.Timestamp, time.Now())
 	}
-	r.times.note(r.findings, r.text.line, isJSON, err)
 	e.EventID, err = r.ownID(e)
 	if err != nil || len(r.IDs) == 0 {
 		e.EventID = hex.EncodeToString(r.hash[:16])
 	}
 	r.ids.note(r.findings, r.text.line, isJSON, err)
-	return e, e.Validate()
+	return e, hasTime, e.Validate()
+}
+
+// ownTime returns the time in a line's payload, and reports whether it has a usable one.
+func (r *lineReader) ownTime(payload []byte, isJSON bool) (time.Time, bool) {
+	if len(r.Time) == 0 {
+		return r.dates.ofLine(payload)
+	}
+	at, err := r.dates.in(payload, r.Time)
+	r.times.note(r.findings, r.text.line, isJSON, err)
+	return at, err == nil
 }
 
 // ownID returns the event_id in the payload of an event, or "" if no flag names one.

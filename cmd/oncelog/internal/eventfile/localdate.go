@@ -102,9 +102,11 @@ func timeIn(cell string, order DateOrder) (time.Time, bool) {
 
 // isTime reports whether a cell has a time in either order.
 func isTime(cell string) bool {
-	_, dayFirst := timeIn(cell, DayFirst)
+	if _, dayFirst := timeIn(cell, DayFirst); dayFirst {
+		return true
+	}
 	_, monthFirst := timeIn(cell, MonthFirst)
-	return dayFirst || monthFirst
+	return monthFirst
 }
 
 // isValidTime is like isTime, but rejects a time that is followed by something other than an offset, such as PST.
@@ -112,4 +114,13 @@ func isValidTime(cell string) bool {
 	_, err := oncelog.ParseTimestamp(cell)
 	date, isLocal := parseLocalDate(cell)
 	return err == nil || isLocal && (date.fits(DayFirst) || date.fits(MonthFirst))
+}
+
+// isUnixTime reports whether a cell is a number that can be read as a Unix time. A date such as 20260314 isn't one.
+func isUnixTime(cell string) bool {
+	if !DecimalPoint.isNormal(strings.TrimSpace(cell)) {
+		return false
+	}
+	_, err := oncelog.ParseTimestamp(cell)
+	return err == nil
 }

@@ -130,11 +130,21 @@ func mayBeNumber(cell string) bool {
 	return !unicode.IsLetter(first) && first != '"' && strings.ContainsAny(cell, "0123456789")
 }
 
+// isJSONNumber reports whether totals can sum a string.
+func isJSONNumber(cell string) bool {
+	if DecimalPoint.isNormal(cell) {
+		return true
+	}
+	// Only an exponent makes other numbers valid.
+	v := jsontext.Value(cell)
+	return strings.ContainsAny(cell, "eE") && v.Kind() == jsontext.KindNumber && v.IsValid() && strings.TrimSpace(cell) == cell
+}
+
 // misreading describes what totals do with a string that a person would read as another number, or
 // returns "". mark is how the number can be read instead, or zero if --numbers doesn't help.
 func misreading(cell string, pointMayGroup bool) (problem string, mark DecimalMark) {
 	const skipped = "is not a number for totals, which skip it"
-	if v := jsontext.Value(cell); v.Kind() == jsontext.KindNumber && v.IsValid() && strings.TrimSpace(cell) == cell {
+	if isJSONNumber(cell) {
 		if !pointMayGroup || !strings.Contains(cell, ".") || DecimalComma.read(cell) == "" {
 			return "", 0
 		}

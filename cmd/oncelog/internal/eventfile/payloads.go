@@ -29,8 +29,8 @@ type Payloads struct {
 	// IDs are the fields that together identify a payload. Without Lines or Rows, there must be at least one.
 	IDs []Field
 	// Time has the fields with the timestamp, whose values are joined with spaces. Without them, all events have
-	// Timestamp. If that is zero too, they have the time in the field "timestamp" if the first payload has one, and
-	// otherwise the time of their publication.
+	// Timestamp. If that is zero too, they have the time in the field "timestamp" if any payload has one, and
+	// otherwise the time of their publication. With Lines, that is decided for each line.
 	Time      []Field
 	Timestamp time.Time
 	// IsNow gives each event the time of its publication, even if it has the field "timestamp".
@@ -57,12 +57,17 @@ func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
 
 // acceptsUnfinished warns about a last line without a line break, and reports whether to publish it. Many whole
 // files end that way, but so does a file that is still being written, where "acme,25" may become "acme,2500".
-func (p *Payloads) acceptsUnfinished(line int, found *findings) bool {
-	if p.WholeLines {
+func (o *Options) acceptsUnfinished(line int, found *findings) bool {
+	switch {
+	case o.Payloads != nil && o.Payloads.WholeLines:
 		found.say("line %d has no line break yet, so it's left out", line)
 		return false
+	case o.IsGrowing != nil && o.IsGrowing():
+		found.say("line %d has no line break yet, and the file is still being written, so it's left for the next run", line)
+		return false
+	case o.Payloads != nil:
+		found.say("line %d has no line break, so it may be incomplete; for a file that is still being written, add --whole-lines", line)
 	}
-	found.say("line %d has no line break, so it may be incomplete; for a file that is still being written, add --whole-lines", line)
 	return true
 }
 
@@ -93,7 +98,9 @@ func (p *Payloads) timeFields() []Field {
 }
 
 func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
-	p.dates.imply(payload)
+	if err := p.dates.imply(payload); err != nil {
+		return time.Time{}, err
+	}
 	if len(p.timeFields()) == 0 {
 		return cmp.Or(p.Timestamp, time.Now()), nil
 	}

@@ -2,7 +2,6 @@ package eventfile
 
 import (
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -36,8 +35,8 @@ func (b *Batches) CompareHeader(stored *oncelog.Event) (warnings []string, err e
 		return nil, nil
 	}
 	found := findings{asIs: b.options.AsIs} // those of b belong to the goroutine that reads
-	found.doubtAllRows(fmt.Sprintf("the header differs from that of the last row from %s, which has %.200s, so rows that "+
+	found.doubtAllRows("the header differs from that of the last row from %s, which has %.200s, so rows that "+
 		"were already loaded would be stored again; restore the columns and their order, or give another kind of table "+
-		"its own --source", stored.Source, strings.Join(fields, ", ")))
+		"its own --source", stored.Source, strings.Join(fields, ", "))
 	return found.warnings, found.finish()
 }

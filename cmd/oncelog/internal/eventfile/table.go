@@ -20,10 +20,9 @@ import (
 type table struct {
 	*Payloads
 	findings *findings
-	// hasDecimalCommas is set once a cell has looked like 0,10. likelyMark reads the first misread cell.
-	hasDecimalCommas bool
-	likelyMark       DecimalMark
-	columns          []column
+	columns  []column
+	// withCommas is the last column of numbers whose first misread cell has looked like 0,10.
+	withCommas *column
 	// currencies has the first currency sign in each of the Numbers.
 	currencies map[string]string
 	// chain and trends are set at the first row of a table without ids.
@@ -110,7 +109,7 @@ func (t *table) identifiedRow(r row, id func(payload []byte) (string, error)) (o
 	}
 	e, err := t.identified(payload, id)
 	if err == nil {
-		t.doubtCells(r)
+		t.noteCells(r)
 	}
 	return e, err
 }
@@ -133,7 +132,7 @@ func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 		t.findings.doubt("overlap", "the row repeats one from before a repeated header, and would count twice; "+
 			"if this file joins downloads that overlap, load each download on its own")
 	}
-	if !t.AnyOrder {
+	if !t.AnyOrder && !t.dates.options.isChecked {
 		t.followOrder(r)
 	}
 	return e, nil
@@ -143,20 +142,22 @@ func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 func (t *table) followOrder(r row) {
 	if t.trends == nil {
 		t.trends = newTrends(r.columns, t.timeFields(), t.dates.options.DateOrder)
-		t.findings.judge = t.doubtOrder
 	}
 	t.trends.add(r.fields)
-	if t.trends.rows == trendRows && !t.dates.options.isFile {
+	if t.trends.rows == trendRows && t.dates.options.file == nil {
 		t.doubtOrder()
 	}
 }
 
 // doubtOrder adds a doubt if the table's next version would be stored again.
 func (t *table) doubtOrder() {
+	if t.trends == nil {
+		return
+	}
 	if column := t.trends.descending(); column != "" {
-		t.findings.doubtAllRows("the times in the column " + column + " descend, so a download with newer rows at the top " +
-			"would store all rows again; add --any-order. That flag doesn't recognize rows that were loaded without it, " +
-			"so leave those out, or use a new topic")
+		t.findings.doubtAllRows("the times in the column %s descend, so a download with newer rows at the top "+
+			"would store all rows again; add --any-order. That flag doesn't recognize rows that were loaded without it, "+
+			"so leave those out, or use a new topic", column)
 	}
 }
 
@@ -184,7 +185,9 @@ func (t *table) payloadOf(r row) (payload []byte, err error) {
 
 // pointMayGroup reports whether a table may come from a country that writes 1200 as 1.200. Spreadsheets separate fields
 // with semicolons in the countries where numbers contain commas.
-func (t *table) pointMayGroup(r row) bool { return r.separator == ";" || t.hasDecimalCommas }
+func (t *table) pointMayGroup(r row) bool {
+	return r.separator == ";" || t.withCommas != nil && t.withCommas.isNumeric()
+}
 
 // appendCell appends the JSON value of a cell.
 func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, error) {

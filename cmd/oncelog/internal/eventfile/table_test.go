@@ -162,12 +162,12 @@ func TestDoubtsAboutNumbers(t *testing.T) {
 func TestTheAdviceOnNumbersFitsAllRows(t *testing.T) {
 	t.Parallel()
 	for rows, says := range map[string]string{
-		"1|1,200|\n2|0,10|\n":    `"1,200" .* as 1.200, add --numbers a --decimal comma\n`,
-		"1|1,200|\n2||0,10\n":    `--numbers a --decimal comma\n.*--numbers b --decimal comma\n`,
-		"1|1,200.50|0,10\n":      `--numbers a --decimal point\n.*as plain numbers\n`,
-		"1|n/a|\n2|0,10|\n":      `as plain numbers\n`,
-		"1|$1.50|\n2|€2.50|\n":   `as plain numbers\n`,
-		"1|$1.50|\n2|0|\n3||x\n": `--numbers a --decimal point\n`,
+		"1|1,200|\n2|0,10|\n":     `"1,200" .* as 1.200, add --numbers a --decimal comma\n`,
+		"1|1,200|\n2||0,10\n":     `--numbers a --decimal comma\n.*--numbers b --decimal comma\n`,
+		"1|1,200.50|0,10\n":       `--numbers a --decimal point\n.*as plain numbers\n`,
+		"1|n/a|\n2|0,10|\n3|1|\n": `as plain numbers\n`,
+		"1|$1.50|\n2|€2.50|\n":    `as plain numbers\n`,
+		"1|$1.50|\n2|0|\n3||x\n":  `--numbers a --decimal point\n`,
 	} {
 		assert.Regexp(t, says, checked(Payloads{}, "id|a|b\n"+rows))
 	}
@@ -183,8 +183,8 @@ func TestSpacesAfterSeparatorsAreOneDoubt(t *testing.T) {
 func TestEachColumnWithSpacesIsNamed(t *testing.T) {
 	t.Parallel()
 	p := Payloads{Time: fieldsOf("time"), Numbers: fieldsOf("tokens")}
-	said := checked(p, "id, time, tokens, note,customer\n1, 2026-03-01, 5, hi,acme\n2, 2026-03-01, 5, hi,bolt\u00a0\n")
-	require.Regexp(t, `^line 2: the cells of note keep .*\nline 3: the cells of customer keep .*"bolt\\u00a0" differs from "bolt".*\n.*$`, said)
+	said := checked(p, "id, time, tokens, note,customer\n1, 2026-03-01, 5, hi,\n2, 2026-03-01, 5, hi,bolt\u00a0\n")
+	require.Regexp(t, `^line 2: the cells of note, customer keep .*\n.*$`, said)
 }
 
 func TestTrimMakesPaddedTablesPlain(t *testing.T) {

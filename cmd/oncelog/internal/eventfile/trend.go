@@ -14,6 +14,8 @@ const trendRows = 100
 type trends struct {
 	columns []trend
 	rows    int
+	// isTimestamp is set if the columns have the events' timestamp.
+	isTimestamp bool
 }
 
 // trend is the direction of one column, or of a date and a time in several. A date such as 03/04/2026 may have either
@@ -24,14 +26,14 @@ type trend struct {
 	order   DateOrder
 	// isRuledOut is set once a date has only been valid in the other order.
 	isRuledOut bool
-	// last is the column's latest cell with a time.
-	last         time.Time
-	rises, falls int
+	// first and last are the column's first and latest cell with a time. older counts the cells before first.
+	first, last         time.Time
+	rises, falls, older int
 }
 
 // newTrends follows the columns with the timestamp, or if there are none, each column.
 func newTrends(columns []string, timestamp []Field, given DateOrder) *trends {
-	t := new(trends)
+	t := &trends{isTimestamp: len(timestamp) > 0}
 	follow := func(indexes ...int) {
 		for _, order := range []DateOrder{DayFirst, MonthFirst} {
 			if given == "" || given == order {
@@ -43,7 +45,7 @@ func newTrends(columns []string, timestamp []Field, given DateOrder) *trends {
 	for _, f := range timestamp {
 		indexes = append(indexes, slices.IndexFunc(columns, f.isColumn))
 	}
-	if indexes != nil {
+	if t.isTimestamp {
 		follow(indexes...)
 		return t
 	}
@@ -57,36 +59,45 @@ func (t *trends) add(cells []string) {
 	t.rows++
 	for i := range t.columns {
 		if c := &t.columns[i]; !c.isRuledOut && (t.rows <= trendRows || !c.last.IsZero()) {
-			c.add(cells)
+			c.add(cells, t.isTimestamp)
 		}
 	}
 }
 
-func (t *trend) add(cells []string) {
+func (t *trend) add(cells []string, isTimestamp bool) {
 	var parts []string
 	for _, i := range t.indexes {
 		parts = append(parts, cells[i])
 	}
 	text := strings.Join(parts, " ")
+	// Sizes and amounts pass for Unix times too.
+	if !isTimestamp && isUnixTime(text) {
+		return
+	}
 	at, ok := timeIn(text, t.order)
 	switch {
 	case !ok:
 		t.isRuledOut = isTime(text)
 		return
 	case t.last.IsZero():
+		t.first = at
 	case at.After(t.last):
 		t.rises++
 	case at.Before(t.last):
 		t.falls++
 	}
 	t.last = at
+	if at.Before(t.first) {
+		t.older++
+	}
 }
 
 // descending returns the name of a column whose times descend, or "".
 func (t *trends) descending() string {
 	for _, c := range t.columns {
 		// Tables of either direction have a few rows out of order, and a column of birthdays falls half of the time.
-		if !c.isRuledOut && c.falls > 3*c.rises {
+		// One late row after a day's rows is the column's only step, but leaves few rows older than the first.
+		if !c.isRuledOut && c.falls > 3*c.rises && 4*c.older > t.rows {
 			return c.name
 		}
 	}

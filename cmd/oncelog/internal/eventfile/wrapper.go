@@ -14,18 +14,45 @@ var errWrapper = errors.New("the object only wraps an array; to publish each ele
 // isWrapper reports whether a text begins with an object whose only member is an array of objects, such as CloudTrail's
 // {"Records": [...]}. The text may end within the array, because a wrapper can have any size.
 func isWrapper(text []byte) bool {
-	d := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	ok, _ := skipWrapper(newLaxDecoder(bytes.NewReader(text)))
+	return ok
+}
+
+// mayOnlyWrap is false for a file that has anything but wrappers, such as a log that begins with {"errors": [...]}.
+// The rest of a pipe is unknown.
+func (o *Options) mayOnlyWrap() bool {
+	if o.file == nil {
+		return true
+	}
+	t, err := decode(o.reopen(), o.Encoding)
+	if err != nil {
+		return true
+	}
+	for d := newLaxDecoder(t.source); ; {
+		if ok, isLast := skipWrapper(d); !ok || isLast {
+			return ok
+		}
+	}
+}
+
+func newLaxDecoder(r io.Reader) *jsontext.Decoder {
+	return jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+}
+
+// skipWrapper reports whether the next value is a wrapper, and whether the text ends with it or within it.
+func skipWrapper(d *jsontext.Decoder) (ok, isLast bool) {
 	next := func(kind jsontext.Kind) bool {
 		token, _ := d.ReadToken()
 		return token.Kind() == kind
 	}
 	if !next('{') || !next('"') || !next('[') || d.PeekKind() != '{' {
-		return false
+		return false, false
 	}
 	for d.PeekKind() == '{' || d.PeekKind() == jsontext.KindInvalid {
 		if err := d.SkipValue(); err != nil {
-			return errors.Is(err, io.ErrUnexpectedEOF)
+			return errors.Is(err, io.ErrUnexpectedEOF), true
 		}
 	}
-	return next(']') && next('}')
+	ok = next(']') && next('}')
+	return ok, d.PeekKind() == jsontext.KindInvalid && errors.Is(d.SkipValue(), io.EOF)
 }

@@ -47,19 +47,21 @@ func publishInput(
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		if err := p.checkFile(ctx, f, &how); err != nil {
+		checked, err := p.checkFile(ctx, f, &how)
+		if err != nil {
 			return err
 		}
-		return p.run(ctx, ctx, eventfile.NewBatches(f, how))
+		return p.run(ctx, ctx, eventfile.NewBatches(checked, how))
 	}
-	if err := p.checkFile(ctx, c.In, &how); err != nil {
+	checked, err := p.checkFile(ctx, c.In, &how)
+	if err != nil {
 		return err
 	}
 	keys, ok := c.Keyboard(ctx)
 	if !ok {
 		reading, stop := outlast(ctx, time.Second)
 		defer stop()
-		return p.run(ctx, reading, eventfile.NewBatches(c.In, how))
+		return p.run(ctx, reading, eventfile.NewBatches(checked, how))
 	}
 	c.Say("reading events, end with Ctrl-D")
 	how.Unbatched = true

@@ -33,6 +33,7 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 	case o.lines && len(o.timestampFrom) > 0:
 		events, remedy = "the lines without a time", "publish no line again after that long, or use a topic that keeps its keys"
 	case o.lines:
+		events = "the lines without a time"
 		remedy = "add --timestamp-from, which only helps with JSON lines, or publish no line again after that long"
 	case isFile:
 		remedy = "add --timestamp-from"

@@ -26,8 +26,8 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return cli.Usagef("--event-id is for a single event: leave it out, or leave out %s", flag)
 	case o.timestamp != "" && len(o.timestampFrom) > 0:
 		return cli.Usagef("give --timestamp or --timestamp-from, not both")
-	case o.dateOrder != "" && len(o.timestampFrom) == 0 && (o.lines || o.timestamp != "" || o.asIs):
-		return cli.Usagef("--date-order needs --timestamp-from, which names the field that it applies to")
+	case o.dateOrder != "" && o.timestamp != "":
+		return cli.Usagef("--date-order is for the times in a file: leave it out, or use --timestamp-from instead of --timestamp")
 	}
 	o.keepGoing = o.keepGoing || o.lines // nobody can correct a log, so no line may stop the ones after it
 	event, err := o.common()

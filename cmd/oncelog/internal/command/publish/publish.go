@@ -80,9 +80,9 @@ that have thresholds here, because they store their own.
 The command checks a file first, and publishes nothing if a line is invalid or
 doubtful, such as a time without an offset. It then names the flags to add.
 With a pipe, or JSON with complete events, it stops at the first such line.
---as-is accepts doubtful lines. With --keep-going, the command reports invalid
-lines, publishes all valid events, even those of the same array, and exits with
-status 1.
+--as-is only warns about doubtful lines. With --keep-going, the command reports
+invalid lines, publishes all valid events, even those of the same array, and
+exits with status 1.
 
 The exit status is 1 if a limit refused an event, or if there is a conflict: the
 log has another payload with the same event_id. While the command publishes a
@@ -109,6 +109,10 @@ kind of table its own --source, because the command stops if the header changes.
 With --lines, the input is a log file. A line with a JSON object is a payload,
 and any other line becomes {"message": "..."}. You must add --source. A second
 run with the same source stores only the lines that were added to the file.
+
+Payloads get the time in their field "timestamp", or in the field that
+--timestamp-from names. Without such a field, or with --timestamp now, they get
+the current time.
 
 If a table or a log file is still being written, add --whole-lines.`,
 		Example: `  oncelog publish --topic order '{"total": 3}'
@@ -193,11 +197,11 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.keepGoing, "keep-going", false,
 		"report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (required with --lines; default this machine's name)")
-	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
+	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now, or for a file, see --timestamp-from)")
 	flags.StringArrayVar(&o.timestampFrom, "timestamp-from", nil, "`field` of each payload with its timestamp, "+
-		"such as /created_at; repeat it for a date and a time (default timestamp, if the first payload has it)")
+		"such as /created_at; repeat it for a date and a time (default timestamp, if it has a time)")
 	flags.StringVar(&o.zoneName, "zone", "", "time zone for times without an offset, such as Europe/Berlin")
-	flags.BoolVar(&o.asIs, "as-is", false, "publish doubtful rows as they are, instead of stopping")
+	flags.BoolVar(&o.asIs, "as-is", false, "publish doubtful rows as they are, with a warning instead of stopping")
 	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flags.BoolVar(&o.trim, "trim", false, "remove the spaces around each cell of a table")

@@ -12,7 +12,7 @@ import (
 func TestTheGuideShipsARotatedLogOnce(t *testing.T) {
 	t.Parallel()
 	r := startSection(t, "files.md", "Log files")
-	script := replaced(t, r.blocks("sh", 1)[0], "/var/log/nginx", r.dir)
+	script := strings.ReplaceAll(r.blocks("sh", 1)[0], "/var/log/nginx", r.dir)
 	ship := func(writes string, want int) {
 		t.Helper()
 		r.good(writes)

@@ -97,8 +97,8 @@ With --event-id-from, the input contains only payloads: JSON objects, or CSV
 whose columns become fields. The named field is the event_id, so it is safe to
 run the command again. Cells are strings, except in the columns that --numbers
 and --booleans name. For numbers such as 1.200,50, add --decimal comma. To
-remove the spaces around cells, add --trim. If the table doesn't quote its cells,
-add --quotes none.
+remove the spaces around cells, add --trim. If the table doesn't quote its
+cells, add --quotes none.
 
 With --rows, the input is such a table without a column of ids. A second run
 stores only the rows that were appended. But if you edit, insert or remove a

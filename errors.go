@@ -192,7 +192,7 @@ func (e *CursorAheadError) Is(target error) bool { return target == ErrCursorAhe
 // [ErrTrimmed].
 type TrimmedError struct {
 	// From is the first event that may be missing. Starting with First, none is missing. To read
-	// the remaining events, set [Query.Whole] to First.
+	// the remaining events, set [Query.Whole] to First. To accept later removals too, set [Query.Partial].
 	From, First uint64
 	// Rest is the query for the remaining events that weren't read yet. Only the Go client sets it.
 	Rest *Query

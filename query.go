@@ -137,9 +137,12 @@ type Query struct {
 	Log string
 	// Whole makes the query fail if events are missing: if retention removed an event at this
 	// position or later that matches the query's topics and event_id, the query returns a
-	// [*TrimmedError]. With 0, it returns the events that are left, except that an [Aggregation] with
-	// Since and without a Window fails if its time range may have lost events.
+	// [*TrimmedError]. With 0, the time range decides; see Partial.
 	Whole uint64
+	// Partial accepts whatever retention has left, now and later, and overrides Whole. Without either, a query with both
+	// Since and Until returns a [*TrimmedError] if that period has lost events. So does an [Aggregation] with Since and
+	// without a Window. Any other aggregation leaves out the windows that may have lost events, with a [WarnRemoved].
+	Partial bool
 	// Since (inclusive) and Until (exclusive) select events by their timestamp. The zero time means
 	// no bound.
 	Since time.Time
@@ -155,6 +158,9 @@ type Query struct {
 
 // IsFiltered reports whether q has conditions or searches, which look into each event.
 func (q *Query) IsFiltered() bool { return len(q.Where)+len(q.Search) > 0 }
+
+// IsPeriod reports whether q has both Since and Until.
+func (q *Query) IsPeriod() bool { return !q.Since.IsZero() && !q.Until.IsZero() }
 
 // Warning says that a valid query probably doesn't mean what its author thinks, or that its result
 // may be incomplete. A warning never changes a result.
@@ -190,7 +196,8 @@ const (
 	WarnNotFound WarningCode = "not_found"
 	// WarnEmptyRange means that no time, position or number lies between two bounds.
 	WarnEmptyRange WarningCode = "empty_range"
-	// WarnRemoved means that totals may lack events that retention has removed.
+	// WarnRemoved means that totals may lack events that retention has removed. If it has a Value, they leave out
+	// the windows before that time instead; see [Query.Partial].
 	WarnRemoved WarningCode = "removed"
 	// WarnRefused means that the event with a query's topic and event_id was refused; see [Refused].
 	WarnRefused WarningCode = "refused"

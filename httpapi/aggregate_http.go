@@ -24,7 +24,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
-		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
+		"where", wire.ListsParameter, "search", "whole", "partial", "log", "consistency",
 		"sum", "min", "max", "avg", "distinct", "last", "p50", "p90", "p95", "p99",
 		"by", "window", "empty", "empty_until", "top", "expect", "skip_invalid", "format")
 	if err != nil {
@@ -85,7 +85,7 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	if a.Query, c, err = p.query(); err != nil {
 		return a, c, err
 	}
-	if !p.values.Has("whole") {
+	if !p.values.Has("whole") && !a.Partial {
 		a.Whole = 0 // after doesn't imply it, because the response counts the removed events
 	}
 	a.Log = cmp.Or(p.values.Get("log"), h.Get(logHeader))

@@ -99,7 +99,7 @@ func (s *Server) link(p params, q *oncelog.Query, last oncelog.Moment, relation 
 	case oncelog.ByID:
 		p.values.Set("after", id)
 		p.values.Del("whole")
-		if q.Whole > last.ID+1 {
+		if q.Whole > last.ID+1 && !q.Partial {
 			p.values.Set("whole", strconv.FormatUint(q.Whole, 10))
 		}
 	case oncelog.ByIDDescending:

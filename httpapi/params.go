@@ -65,7 +65,7 @@ func (p params) query() (q oncelog.Query, c oncelog.Consistency, err error) {
 	}
 	err = cmp.Or(
 		p.lists(&q), p.patterns(&q), p.name("event_id", &q.EventID), p.name("source", &q.Source),
-		p.ids(&q), p.times(&q), p.order(&q), p.cursor(&q), p.count("limit", &q.Limit),
+		p.ids(&q), p.partial(&q), p.times(&q), p.order(&q), p.cursor(&q), p.count("limit", &q.Limit),
 	)
 	if err != nil {
 		return q, c, err
@@ -150,6 +150,15 @@ func (p params) ids(q *oncelog.Query) (err error) {
 		}
 	}
 	return nil
+}
+
+// partial must be called after ids.
+func (p params) partial(q *oncelog.Query) error {
+	err := p.flag("partial", &q.Partial)
+	if q.Partial {
+		q.Whole = wire.WholeOfPartial
+	}
+	return err
 }
 
 // times reads since, until and zone. It replaces them with absolute times, so that the links to later

@@ -36,8 +36,8 @@ var layouts = map[string]layout{
 // events handles GET /events.
 func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
-		"where", wire.ListsParameter, "search", "order", "cursor", "limit", "wait", "whole", "log", "consistency",
-		"preview")
+		"where", wire.ListsParameter, "search", "order", "cursor", "limit", "wait", "whole", "partial", "log",
+		"consistency", "preview")
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,10 @@ import (
 // this parameter, its brackets are part of a name, as they were in the oldest permalinks.
 const ListsParameter = "lists"
 
+// WholeOfPartial is a position that no log reaches, so as the parameter whole, it means partial=true. Clients send it
+// instead, because nodes of version 0.14.0 reject partial. A page's cursor has no room for more digits.
+const WholeOfPartial = 999_999_999_999_999
+
 // Lenient is the preference of a publisher that can't correct its events, for the header Prefer.
 const Lenient = "handling=lenient"
 
@@ -38,6 +42,7 @@ func QueryParameters(q *oncelog.Query, c oncelog.Consistency) url.Values {
 	p.set(!q.Until.IsZero(), "until", q.Until.UTC().Format(time.RFC3339Nano))
 	// Without this parameter, the node uses after+1.
 	p.set(q.Whole > 0 && (q.After == 0 || q.Whole > q.After+1), "whole", numberText(q.Whole))
+	p.set(q.Partial, "whole", numberText(WholeOfPartial))
 	p.set(slices.ContainsFunc(q.Where, listCondition.MatchString), ListsParameter, "true")
 	p["topic"], p["topics"] = slices.Clone(q.Topics), slices.Clone(q.Allowed)
 	p["where"], p["search"] = slices.Clone(q.Where), slices.Clone(q.Search)
@@ -56,7 +61,7 @@ func AggregationParameters(a *oncelog.Aggregation, c oncelog.Consistency) url.Va
 	p.set(a.Log != "", "log", a.Log)
 	p.set(a.SkipInvalid, "skip_invalid", "true")
 	p.set(a.Top != 0, "top", strconv.Itoa(a.Top))
-	p.set(a.Whole > 0, "whole", numberText(a.Whole)) // here, after doesn't imply it
+	p.set(a.Whole > 0 && !a.Partial, "whole", numberText(a.Whole)) // here, after doesn't imply it
 	p.set(a.Window != "", "window", a.Window)
 	p.set(a.Zone != "", "zone", a.Zone)
 	if a.Expect != nil {

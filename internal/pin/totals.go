@@ -156,6 +156,7 @@ func pinQuery(ctx context.Context, l Log, q *oncelog.Query, c oncelog.Consistenc
 func permalink(a oncelog.Aggregation, count uint64) string {
 	a.Expect = &count
 	a.Whole = 0           // it would also fail after removals that don't change the result
+	a.Partial = false     // a permalink implies it
 	a.SkipInvalid = false // a permalink implies it
 	return "?" + wire.AggregationParameters(&a, oncelog.Linearizable).Encode()
 }

@@ -13,7 +13,7 @@ type Matcher struct {
 	filter *Filter
 }
 
-// NewMatcher returns a matcher for a query, or an [*Error]. It ignores Log, Whole, Order, From and Limit.
+// NewMatcher returns a matcher for a query, or an [*Error]. It ignores Log, Whole, Partial, Order, From and Limit.
 func NewMatcher(q oncelog.Query) (*Matcher, error) {
 	filter, err := NewFilter(q.Where, q.Search)
 	if err != nil {

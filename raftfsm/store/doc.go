@@ -62,6 +62,7 @@
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	ml                                          the bytes that were removed when the indexes were last cleaned: u64
 //	mn meter u32                                a meter's thresholds, see package notice
+//	mo topic id u32                             by when the topic's removed events had happened, see removed_times.go
 //	mp                                          how many removed events are swept: u64, see package reclaim
 //	mp topic id u32                             the topic's last swept event: id u64
 //	mr                                          the range in which blocks were rewritten, until the old ones
@@ -70,7 +71,7 @@
 //	mt topic id u32                             the topic's counters and name
 //	mu meter u32                                when the events happened that a meter lacks, see meters_unseen.go
 //	mv meter u32                                a meter's later revisions and its protection, see package meter
-//	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
+//	mw topic id u32                             when the topic's removed events happened, see removed_times.go
 //	mx name                                     metadata of the state machine
 //	my                                          the log's own time at which the next daily round is due: ms u64
 //	mz                                          which refused events the erasures cover, see refusals.go

@@ -43,6 +43,7 @@ const (
 	metaThresholds   = 'n'
 	metaTopic        = 't'
 	metaUnseenTimes  = 'u'
+	metaRemovedEnd   = 'o'
 	metaRemovedTimes = 'w'
 	metaNamed        = 'x'
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// A meter lacks the events that retention had removed before it could count them. The topics' [removedTimes] keep
+// A meter lacks the events that retention had removed before it could count them. The topics' [layout.RemovedTimes] keep
 // growing over events that the meter has counted, so the store saves their span when the meter gets ready: the least
 // and the greatest timestamp, each as a u64.
 //
@@ -38,7 +38,7 @@ func (t *meterTxn) noteUnseenTimes(m *meter.State) error {
 		if err != nil {
 			return err
 		}
-		all = all.Union(times)
+		all = all.Union(times.Span)
 	}
 	value := binary.BigEndian.AppendUint64(nil, uint64(all.Least))
 	value = binary.BigEndian.AppendUint64(value, uint64(all.Greatest))

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
@@ -19,6 +20,9 @@ type ParallelScan = read.ParallelScan
 
 // ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
 type ScanWorker = read.ScanWorker
+
+// LossError means that retention has removed events that were probably in a query's time range.
+type LossError = read.LossError
 
 // Coverage reports how far the index's files have come.
 type Coverage = fieldindex.Coverage
@@ -71,6 +75,13 @@ func (s *Store) Read(
 // aren't stored yet. It reads each block once, and the caller may keep the records. Errors are those of [Store.Events].
 func (s *Store) EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Record, error] {
 	return s.reads.EventsAt(ctx, ids)
+}
+
+// CheckRemoved returns a [*LossError] if retention has removed events that were probably in the time range of q. It goes
+// by q's topics, event_id, After and conditions on topic, because nothing else is known about a removed event. It takes
+// no event to be dated after the arrival of its topic's last removed event, or after now.
+func (s *Store) CheckRemoved(q oncelog.Query, now time.Time) error {
+	return s.reads.CheckRemoved(q, now)
 }
 
 // NewParallelScan prepares a scan. It ignores q's Search, Order, From and Limit. The caller must also check

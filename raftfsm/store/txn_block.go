@@ -50,7 +50,7 @@ func (t *txn) closeBlock(processedAt int64) {
 	layout.PutBlock(op.Value, processedAt, b.records)
 	t.applied.chain.Extend(t.hash, op.Key, layout.HashOf(t.hash, op.Value))
 	t.written = append(t.written, &view.NewestBlock{
-		First: b.first, Last: b.first + uint64(len(b.records)) - 1, Size: len(op.Value),
+		First: b.first, Last: b.first + uint64(len(b.records)) - 1, Size: len(op.Value), ProcessedAt: processedAt,
 	})
 	t.finish(op)
 	t.topics.endBlock(func(topic uint32, e layout.TopicEntry) {

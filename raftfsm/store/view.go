@@ -59,10 +59,10 @@ func (v readOnly) KeyHorizon(topic uint32) (time.Time, error) {
 	return v.s.KeyHorizon(t.Name), nil
 }
 
-func (v readOnly) RemovedTimes(topic uint32) (layout.Span, error) {
+func (v readOnly) RemovedTimes(topic uint32) (layout.RemovedTimes, error) {
 	gen, err := v.s.borrow()
 	if err != nil {
-		return layout.Always, err
+		return layout.RemovedTimes{}, err
 	}
 	defer v.Return()
 	t, _ := v.s.topicAt(topic)

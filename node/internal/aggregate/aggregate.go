@@ -101,8 +101,8 @@ func (r *Runner) Run(
 		return err
 	}
 	// A chart shows where its events begin, and a total without a start asks for whatever is left.
-	if !a.Since.IsZero() && a.Window == "" && a.Whole == 0 {
-		if err := scan.CheckRemoved(ctx, j.pacer.run, r.Clock()); err != nil {
+	if !a.Since.IsZero() && a.Window == "" && a.Whole == 0 && !a.Partial {
+		if err := r.store.CheckRemoved(a.Query, r.Clock()); err != nil {
 			return err
 		}
 	}

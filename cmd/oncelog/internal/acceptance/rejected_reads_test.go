@@ -198,7 +198,7 @@ func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
 
 	const november = "/aggregate?topic=usage&sum=usd&since=2025-11-01&until=2025-12-01"
 	assert.Contains(t, u.get(410, november), `"first_id":2`)
-	u.run("aggregate usage --since 2025-11-01", cli.ExitFailed, "name only topics that have lost no events", "add --whole 2")
+	u.run("aggregate usage --since 2025-11-01", cli.ExitFailed, `"usage" is only complete from 2025-11-05T00:00:01Z on`, "add --whole 2")
 	for _, path := range []string{
 		november + "&whole=2", november + "&whole=999999999999", november + "&window=day",
 		"/aggregate?topic=usage", "/aggregate?topic=skewed&since=2025-12-01",

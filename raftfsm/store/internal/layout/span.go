@@ -36,6 +36,9 @@ var Always = Span{0, math.MaxUint64}
 // Never is the span that contains no event.
 var Never = Span{math.MaxUint64, 0}
 
+// IsEmpty reports whether the span ends before it begins.
+func (s Span) IsEmpty() bool { return s.Least > s.Greatest }
+
 // Has reports whether an instant is in the span.
 func (s Span) Has(at Instant) bool { return s.Least <= at && at <= s.Greatest }
 

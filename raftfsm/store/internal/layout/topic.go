@@ -35,6 +35,23 @@ type Removed struct {
 	Events, Bytes uint64
 }
 
+// RemovedTimes says when the events happened that retention has removed from a topic.
+type RemovedTimes struct {
+	// Span contains all their timestamps.
+	Span
+	// End is like Greatest, but no later than the arrival of the last removed event.
+	End Instant
+}
+
+// Plausible returns the span up to End. Only this span may fail a read, or one removed event with a timestamp in 2099
+// would block all totals until then. It's [Never] if all events are dated after End.
+func (r RemovedTimes) Plausible() Span {
+	if r.End < r.Least {
+		return Never
+	}
+	return Span{r.Least, r.End}
+}
+
 // ExpiredKeys returns how many of the stored events have lost their keys.
 func (t *Topic) ExpiredKeys() uint64 {
 	if t.Eras == nil {

@@ -107,8 +107,7 @@ func (p *plan) selectsNothing() bool {
 	// lo alone isn't enough, because After+1 wraps around if After is the highest possible id.
 	noIDs := p.After >= p.hi || p.lo > p.hi
 	noTopics := !p.open && len(p.topics) == 0
-	noTimes := p.times.Least > p.times.Greatest
-	return noIDs || noTopics || noTimes
+	return noIDs || noTopics || p.times.IsEmpty()
 }
 
 // isSearch reports whether the query selects by content, and so may read many events for each match.

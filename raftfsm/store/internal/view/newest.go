@@ -34,6 +34,7 @@ type NewestBlock struct {
 	// First and Last are the ids of the block's events.
 	First, Last uint64
 	Size        int
+	ProcessedAt int64
 	// content is nil until the block is read.
 	content atomic.Pointer[layout.Block]
 }

@@ -29,8 +29,8 @@ type Store interface {
 	// KeyHorizon returns the time before which a topic's keys may have expired, or zero. It covers every key that an
 	// earlier FindKey has missed.
 	KeyHorizon(topic uint32) (time.Time, error)
-	// RemovedTimes returns a span with the timestamps of a topic's removed events.
-	RemovedTimes(topic uint32) (layout.Span, error)
+	// RemovedTimes returns when a topic's removed events happened.
+	RemovedTimes(topic uint32) (layout.RemovedTimes, error)
 	// ChainAfter returns a hash that identifies all events up to the end of an event's block.
 	ChainAfter(id uint64) (layout.Chain, error)
 

@@ -33,9 +33,9 @@ func (l scannedLog) Now() time.Time { return l.s.cfg.Clock() }
 
 func (l scannedLog) Lineage() pin.Lineage { return l.s.cfg.Lineage() }
 
-func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) query.Findings {
+func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation, purpose query.Purpose) ([]oncelog.Warning, error) {
 	a.Allowed = l.asked
-	return l.s.review(ctx, a)
+	return l.s.review(ctx, a, purpose)
 }
 
 func (l scannedLog) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {

@@ -30,8 +30,13 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	until := p.values.Get("until") // p.aggregation replaces it
 	a, c, err := p.aggregation(r.Header)
 	if err != nil {
+		return err
+	}
+	zone, _ := query.LoadZone(a.Zone) // p.aggregation has checked it
+	if err := query.CheckLastDay(a.Since, a.Until, until, zone, p.now); err != nil {
 		return err
 	}
 	if err := s.checkFilters(r, &a.Query); err != nil {
@@ -46,7 +51,8 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	return s.runScan(r, c, late, func(ctx context.Context, scanned func()) error {
 		return s.scan(ctx, a, c, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 			scanned()
-			s.writeTotals(w, r, format, &a, &t, rows)
+			t.Warnings = append(t.Warnings, query.LastDayWarnings(a.Since, a.Until, until, zone)...)
+			s.writeTotals(w, r, format, new(a.Unquoted()), &t, rows)
 			return nil
 		})
 	})
@@ -78,7 +84,6 @@ func (s *Server) runScan(
 // aggregation parses the parameters of GET /aggregate.
 func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Consistency, err error) {
 	a.Zone = p.values.Get("zone")
-	until := p.values.Get("until") // p.query replaces it
 	if p.values.Get("after") == "last" {
 		p.values.Set("after", strconv.FormatUint(oncelog.Newest, 10))
 	}
@@ -100,7 +105,7 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 		a.Zone = zone.String() // for the permalink
 	}
 	err = cmp.Or(
-		query.CheckLastDay(a.Since, a.Until, until, zone, p.now), p.flag("skip_invalid", &a.SkipInvalid), p.window(&a.Window),
+		p.flag("skip_invalid", &a.SkipInvalid), p.window(&a.Window),
 		p.flag("empty", &a.Empty), p.time("empty_until", zone, p.now, &a.EmptyUntil), p.count("top", &a.Top),
 	)
 	if err != nil {

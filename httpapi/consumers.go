@@ -92,7 +92,7 @@ func (s *Server) putConsumer(ctx context.Context, c *call, settings oncelog.Cons
 	}
 	if len(settings.Where) > 0 {
 		selected := oncelog.Query{Allowed: after.Topics, Source: after.Source, Where: after.Where}
-		warnings = append(warnings, s.review(c.Context(), oncelog.Aggregation{Query: selected}).Warnings()...)
+		warnings = append(warnings, s.advise(c.Context(), oncelog.Aggregation{Query: selected})...)
 	}
 	wire.SetWarnings(c.header, append(warnings, s.reviewKey(c.Context(), &after)...))
 	return wire.WithClaims(after), nil

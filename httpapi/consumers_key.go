@@ -15,7 +15,7 @@ func (s *Server) reviewKey(ctx context.Context, c *oncelog.Consumer) []oncelog.W
 	selectsAll := c.Source == "" && len(c.Where) == 0
 	// A key selects a field in the same way as a group does.
 	groups := oncelog.Aggregation{Query: oncelog.Query{Allowed: c.Topics}, By: []string{c.Key}}
-	for _, w := range s.review(ctx, groups).Warnings() {
+	for _, w := range s.advise(ctx, groups) {
 		// A consumer with conditions may select rare events that do have the key, so only a likely typo counts.
 		if w.Parameter == "by" && (selectsAll || w.Code == oncelog.WarnDoubtful) {
 			detail := "all events of the consumer " + c.Name + " share one lane until you replace it, because " + w.Detail

@@ -40,11 +40,11 @@ func (l *endlessLog) Scan(ctx context.Context, _ oncelog.Aggregation, _ func(onc
 	return l.work(ctx)
 }
 
-func (l *endlessLog) Review(ctx context.Context, _ oncelog.Aggregation, _ oncelog.TopicPatterns) query.Findings {
+func (l *endlessLog) Review(ctx context.Context, _ oncelog.Aggregation, _ oncelog.TopicPatterns, _ query.Purpose) ([]oncelog.Warning, error) {
 	if l.reviews {
 		_ = l.work(ctx)
 	}
-	return nil
+	return nil, nil
 }
 
 func (l *endlessLog) ReadMeter(

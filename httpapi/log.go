@@ -78,7 +78,7 @@ type Reader interface {
 	// event. It also checks a.Log and a.Expect, and sets the totals' Log, Through and Permalink.
 	Scan(ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error
 	// Review returns the warnings from comparing a query with the events that this node has.
-	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) query.Findings
+	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns, purpose query.Purpose) ([]oncelog.Warning, error)
 	// AsOneRead returns the context for a read that searches in several calls of Events, one at a time. The node then
 	// knows that the read is large, even if each call is small.
 	AsOneRead(ctx context.Context) context.Context

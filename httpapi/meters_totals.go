@@ -44,11 +44,14 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	}
 	var a oncelog.Aggregation
 	var isBalance bool
+	var lastDay []oncelog.Warning
+	until := p.values.Get("until") // p.meterQuery replaces it
 	plan := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
 		q, err := p.meterQuery(zone)
 		if q.Usage && format.media == mediaCSV {
 			return q, badRequest("CSV has no allowances, so it can't show their usage; use format=json")
 		}
+		lastDay = query.LastDayWarnings(q.Since, q.Until, until, zone)
 		a, isBalance = m.AggregationFor(&q), m.IsBalance()
 		return q, err
 	}
@@ -56,6 +59,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		if isBalance && format.media == mediaCSV {
 			a, rows = query.WithBalanceColumns(a, rows)
 		}
+		t.Warnings = append(t.Warnings, lastDay...)
 		s.writeTotals(w, r, format, &a, &t, rows)
 	})
 }
@@ -102,7 +106,7 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	q.By = p.values["by"]
 	q.Distinct = p.values["distinct"]
 	until := p.values.Get("until") // p.time replaces it
-	if err := cmp.Or(p.time("since", zone, p.now, &q.Since), p.time("until", zone, p.now, &q.Until)); err != nil {
+	if err := p.period(zone, &q.Since, &q.Until); err != nil {
 		return q, err
 	}
 	var grouped bool

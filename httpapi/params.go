@@ -169,7 +169,20 @@ func (p params) times(q *oncelog.Query) error {
 		return err
 	}
 	p.values.Del("zone")
-	return cmp.Or(p.time("since", zone, p.now, &q.Since), p.time("until", zone, p.now, &q.Until))
+	return p.period(zone, &q.Since, &q.Until)
+}
+
+// period reads since and until, and replaces them with the absolute times.
+func (p params) period(zone *time.Location, since, until *time.Time) error {
+	sinceText, untilText := p.values.Get("since"), p.values.Get("until")
+	if err := cmp.Or(p.time("since", zone, p.now, since), p.time("until", zone, p.now, until)); err != nil {
+		return err
+	}
+	if end := query.EndOfRange(*since, *until, asTimeText(sinceText), asTimeText(untilText)); !end.Equal(*until) {
+		*until = end
+		p.values.Set("until", end.Format(time.RFC3339Nano))
+	}
+	return nil
 }
 
 // time reads a parameter with a time, and replaces it with the absolute time.
@@ -178,7 +191,7 @@ func (p params) time(name string, zone *time.Location, now time.Time, dst *time.
 	if !given {
 		return nil
 	}
-	if *dst, err = query.ParseTime(plusOffset.ReplaceAllString(value, "$1+$2"), zone, now); err != nil {
+	if *dst, err = query.ParseTime(asTimeText(value), zone, now); err != nil {
 		return badRequest("%s %q %v", name, value, err)
 	}
 	p.values.Set(name, dst.Format(time.RFC3339Nano))
@@ -188,6 +201,8 @@ func (p params) time(name string, zone *time.Location, now time.Time, dst *time.
 // plusOffset matches a time with an offset whose + wasn't escaped as %2B. In a query, + means a
 // space.
 var plusOffset = regexp.MustCompile(`^(\d.*:.*) (\d\d:?\d\d)$`)
+
+func asTimeText(value string) string { return plusOffset.ReplaceAllString(value, "$1+$2") }
 
 func (p params) order(q *oncelog.Query) error {
 	value, given := p.value("order")

@@ -13,14 +13,24 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// review returns the findings about a query as its sender wrote it. The node must have caught up, or
+// review does what [query.Review] does for a query as its sender wrote it. The node must have caught up, or
 // it could call a new topic unknown.
-func (s *Server) review(ctx context.Context, a oncelog.Aggregation) query.Findings {
+func (s *Server) review(ctx context.Context, a oncelog.Aggregation, purpose query.Purpose) ([]oncelog.Warning, error) {
 	var granted oncelog.Query
 	limitToGrant(ctx, &granted)
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
-	defer cancel()
-	return s.log.Review(ctx, a, granted.Allowed).With(wire.ZoneWarnings(a.Zone)...)
+	if purpose != query.ForTotal { // which may take as long as its client waits
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.cfg.RequestTimeout)
+		defer cancel()
+	}
+	warnings, err := s.log.Review(ctx, a, granted.Allowed, purpose)
+	return append(warnings, wire.ZoneWarnings(a.Zone)...), err
+}
+
+// advise returns the warnings about a query that has already had its effect.
+func (s *Server) advise(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+	warnings, _ := s.review(ctx, a, query.ForAdvice) // advice never fails
+	return warnings
 }
 
 // reviewerFor returns a function that rejects a request for events if it has a mistake, and otherwise adds its warnings to
@@ -37,18 +47,18 @@ func (s *Server) reviewerFor(w http.ResponseWriter, r *http.Request, q oncelog.Q
 		// A client that has closed its sending side still gets a response.
 		ctx, reviewed := conns.UntilClientLeaves(context.WithoutCancel(r.Context()), r)
 		defer reviewed()
-		findings := s.review(ctx, a)
-		check := findings.CheckList
+		purpose := query.ForList
 		// The link to an earlier page only has before and log.
 		if asked.Has("after") || asked.Has("cursor") || asked.Has("log") {
-			check = findings.CheckTopics
+			purpose = query.ForContinuing
 		}
-		if err := check(); err != nil {
+		warnings, err := s.review(ctx, a, purpose)
+		if err != nil {
 			return err
 		}
 		zone, _ := query.LoadZone(a.Zone) // params.times has checked it
-		lastDay := query.LastDayWarnings(q.Since, q.Until, asked.Get("until"), zone, s.cfg.Clock())
-		wire.SetWarnings(w.Header(), findings.With(lastDay...).Warnings())
+		lastDay := query.LastDayWarnings(q.Since, q.Until, asked.Get("until"), zone)
+		wire.SetWarnings(w.Header(), append(warnings, lastDay...))
 		return nil
 	})
 }

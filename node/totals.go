@@ -9,6 +9,9 @@ import (
 
 // Review returns what is probably a mistake in a query, such as a misspelled topic or
 // field. It reveals nothing about topics outside of visible, unless that is nil.
-func (s service) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) query.Findings {
-	return s.aggregations.Review(ctx, a, visible).With(s.meters.Refusals(&a.Query, visible)...)
+func (s service) Review(
+	ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns, purpose query.Purpose,
+) ([]oncelog.Warning, error) {
+	warnings, err := s.aggregations.Review(ctx, a, visible, purpose)
+	return append(warnings, s.meters.Refusals(&a.Query, visible)...), err
 }

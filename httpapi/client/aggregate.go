@@ -26,6 +26,7 @@ func (c *Client) Aggregate(
 		return totals, err
 	}
 	path := withParameters("/aggregate", wire.AggregationParameters(&a, consistency))
+	a = a.Unquoted()
 	return scan(ctx, c, path, consistency, func(body io.Reader) (oncelog.Totals, error) { return wire.ReadTotals(body, &a) })
 }
 

@@ -22,8 +22,8 @@ type Log interface {
 	Newest(ctx context.Context, c oncelog.Consistency) (uint64, error)
 	// Lineage returns the log's lineage as the node knows it now.
 	Lineage() Lineage
-	// Review returns the findings about an aggregation, see [query.Review].
-	Review(ctx context.Context, a oncelog.Aggregation) query.Findings
+	// Review returns what [query.Review] does.
+	Review(ctx context.Context, a oncelog.Aggregation, purpose query.Purpose) ([]oncelog.Warning, error)
 	// Scan computes the totals of the events that the node has, and returns the error of use.
 	Scan(ctx context.Context, a oncelog.Aggregation, use UseTotals) error
 }
@@ -44,15 +44,16 @@ type UseTotals = func(totals oncelog.Totals, rows iter.Seq[oncelog.Row]) error
 // the log and the expected count, rejects mistakes, and adds the permalink and the warnings. Only ctx
 // limits the scan itself.
 func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consistency, use UseTotals) error {
+	asked := a
+	a = asked.Unquoted()
 	if err := a.Validate(); err != nil {
 		return err
 	}
 	if err := query.CheckAggregate(a); err != nil {
 		return err
 	}
-	asked := a
 	// A saved permalink must keep returning its rows, and its count shows that no event is missing.
-	if isPermalink(&asked) {
+	if asked.IsPermalink() {
 		a.SkipInvalid = true
 		a.Whole = cmp.Or(a.Whole, oncelog.Newest)
 	} else if err := query.CheckSelection(a.Where, a.Since, a.Until); err != nil {
@@ -66,25 +67,19 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		// from clocks that are ahead.
 		a.EmptyUntil = nowOf(l)
 	}
-	findings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
-	if err := checkBeforeScan(findings, &asked); err != nil {
+	warnings, err := l.Review(ctx, asked, purposeOf(&asked)) // only now: before it had caught up, the node could miss a new topic
+	if err != nil {
 		return err
 	}
-	err := l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+	err = l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		if a.Expect != nil && *a.Expect != t.Count {
 			return unexpectedCount(*a.Expect, &t)
-		}
-		if !continues(&asked) {
-			if err := findings.CheckTotals(&a, &t, rows); err != nil {
-				return err
-			}
 		}
 		t.Log = a.Log
 		t.Through = a.Before - 1
 		t.Permalink = permalink(a, t.Count)
 		// The order of the functions depends on how a request was written.
 		slices.SortFunc(t.Skipped, func(x, y oncelog.Skipped) int { return strings.Compare(x.Field, y.Field) })
-		warnings := findings.Warnings()
 		if t.Count > 0 {
 			warnings = slices.DeleteFunc(warnings, query.ExplainsNoMatch)
 		}
@@ -97,20 +92,14 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 	return err
 }
 
-func isPermalink(a *oncelog.Aggregation) bool { return a.Expect != nil && a.Before > 0 && a.Log != "" }
-
-// continues reports whether an aggregation builds on an earlier response.
-func continues(a *oncelog.Aggregation) bool { return a.After > 0 || a.Before > 0 && a.Log != "" }
-
-// checkBeforeScan returns the first mistake that no result could disprove.
-func checkBeforeScan(findings query.Findings, a *oncelog.Aggregation) error {
+func purposeOf(a *oncelog.Aggregation) query.Purpose {
 	switch {
-	case isPermalink(a):
-		return nil
-	case continues(a):
-		return findings.CheckTopics()
+	case a.IsPermalink():
+		return query.ForAdvice
+	case a.After > 0 || a.Before > 0 && a.Log != "": // it builds on an earlier response
+		return query.ForContinuing
 	}
-	return findings.CheckBeforeScan()
+	return query.ForTotal
 }
 
 // pinQuery waits until the node has what c demands, and then makes q select the same events at any

@@ -36,7 +36,7 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 		doubt(string(f.Kind), f.Field, doubtAboutColumn(f.Field))
 	}
 	doubt("zone", a.Zone, doubtAboutZone(a.Zone))
-	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where, true))
+	return slices.Concat(warnings, EmptyRanges(&a.Query), emptyIntervals(a.Where, true))
 }
 
 // MeterDoubts is [Doubts] for the definition of a meter.
@@ -60,7 +60,7 @@ func MeterDoubts(m *oncelog.Meter) []oncelog.Warning {
 // doubtAboutColumn returns what is probably wrong with the field of a group or a function, or "".
 func doubtAboutColumn(name string) string {
 	f, err := eval.ParseField(name)
-	if err != nil || name[0] == '/' {
+	if err != nil || name[0] == '/' || oncelog.UnquoteField(name) != name {
 		return ""
 	}
 	advice := habit.InField(name)
@@ -73,7 +73,7 @@ func doubtAboutColumn(name string) string {
 	if advice == "" {
 		return ""
 	}
-	return advice + "; if the field has this name, write it as a JSON pointer"
+	return advice + "; if the field has this name, put it in double quotes"
 }
 
 // pointerTo returns the JSON pointer for a path such as items[0].sku.
@@ -106,11 +106,11 @@ func emptyRange(parameter, value, text string, args ...any) oncelog.Warning {
 	return oncelog.Warning{Code: oncelog.WarnEmptyRange, Parameter: parameter, Value: value, Detail: detail}
 }
 
-// emptyRanges returns the warnings about times and positions with nothing between them.
-func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
+// EmptyRanges returns the warnings about times and positions with nothing between them.
+func EmptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
 	if !q.Since.IsZero() && q.Until.Equal(q.Since) {
 		warnings = append(warnings, emptyRange("until", timeText(q.Until),
-			"it equals since and is exclusive, so no event can match; for a whole day, write the next day"))
+			"it isn't later than since, so no event can match; it's exclusive, so for a whole day, write the next day"))
 	}
 	// A reader who has seen everything below Before continues with After = Before-1, on purpose.
 	if q.Before > 0 && q.After >= q.Before && q.After != oncelog.Newest {
@@ -173,7 +173,7 @@ func firstAsError(warnings []oncelog.Warning) error {
 }
 
 // CheckSelection returns an [*Error] if a read's conditions or times can't mean what their author thinks. Equal bounds are
-// valid, because a program that computes its range can get them.
+// valid, because a program that computes its range can get them, and so can [EndOfRange].
 func CheckSelection(where []string, since, until time.Time) error {
 	if !since.IsZero() && !until.IsZero() && until.Before(since) {
 		return &Error{

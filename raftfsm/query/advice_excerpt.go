@@ -48,7 +48,7 @@ func possibleSearches(q *oncelog.Query) []oncelog.Query {
 		if c, err := eval.ParseCondition(text); err == nil {
 			positive := positiveOf(c)
 			searches = append(searches,
-				oncelog.Query{Where: []string{presenceOf(c)}}, oncelog.Query{Where: []string{positive.String()}})
+				oncelog.Query{Where: []string{(&subject{Condition: c}).presence()}}, oncelog.Query{Where: []string{positive.String()}})
 		}
 	}
 	return searches
@@ -73,7 +73,7 @@ func (x *Excerpt) Add(r *oncelog.Record) {
 // unknown if it resembles a topic that isn't selected.
 func (x *Excerpt) Review(ctx context.Context) []oncelog.Warning {
 	log := excerptLog{x}
-	warnings := Review(ctx, log, oncelog.Aggregation{Query: x.q}, nil).Warnings()
+	warnings, _ := Review(ctx, log, oncelog.Aggregation{Query: x.q}, nil, ForAdvice) // advice never fails
 	others := slices.DeleteFunc(log.TopicNames(nil, comparedTopics), func(name string) bool {
 		return x.ofTopics.matcher.Match(&oncelog.Record{ID: 1, Event: oncelog.Event{Topic: name}})
 	})
@@ -119,6 +119,8 @@ func (n *newest) add(r *oncelog.Record) (matches bool) {
 type excerptLog struct{ *Excerpt }
 
 func (l excerptLog) HasTopic(name string) bool { return l.topics[name] }
+
+func (excerptLog) SchemaLists(_, _ string) bool { return false }
 
 func (l excerptLog) TopicNames(patterns oncelog.TopicPatterns, most int) []string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {

@@ -25,7 +25,7 @@ func requireTheSameWithoutALog(t *testing.T, l *memoryLog, q oncelog.Query, coun
 	t.Helper()
 	matcher := must(query.NewMatcher(q))
 	require.Len(t, slices.DeleteFunc(slices.Clone(l.records), func(r oncelog.Record) bool { return !matcher.Match(&r) }), count)
-	want, got := query.Review(t.Context(), l, oncelog.Aggregation{Query: q}, nil).Warnings(), reviewExcerpt(t, l, q)
+	want, got := must(query.Review(t.Context(), l, oncelog.Aggregation{Query: q}, nil, query.ForAdvice)), reviewExcerpt(t, l, q)
 	require.Len(t, got, len(want))
 	for i := range want {
 		if want[i].Code != oncelog.WarnUnknownTopic {

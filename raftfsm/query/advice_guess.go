@@ -17,6 +17,7 @@ var (
 	anIndex      = regexp.MustCompile(`\[\d*\]|\.\d+\b`)
 	bracketIndex = regexp.MustCompile(`\[\d+\]`)
 	timeName     = regexp.MustCompile(`(?i)^(@?timestamp|time|ts|date|day|month|year|datetime|created(_?at)?)$`)
+	ownFields    = []string{"topic", "source", "event_id"}
 )
 
 // generalPath returns a field as [sample.paths] would.
@@ -59,9 +60,8 @@ func guessField(s *subject, paths []string) string {
 	case nested != "":
 		guess = nested
 	default:
-		own := []string{"topic", "source", "event_id"}
-		guess = Closest(generalPath(s.Field), append(paths, own...))
-		if guess == "" || slices.Contains(own, guess) {
+		guess = Closest(generalPath(s.Field), slices.Concat(paths, ownFields))
+		if guess == "" || slices.Contains(ownFields, guess) {
 			return didYouMean(guess)
 		}
 	}
@@ -138,6 +138,8 @@ func misfitOfValue(c *eval.Condition, values []eval.Value) string {
 func isList(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == '[' }
 
 func isObject(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == '{' }
+
+func isComposite(v eval.Value) bool { return isList(v) || isObject(v) }
 
 func isNumeric(v eval.Value) bool {
 	_, ok := v.Amount()

@@ -1,119 +1,109 @@
 package query
 
 import (
-	"iter"
+	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
-// This file decides which findings of a [Review] reject a request. The others become its warnings.
+// This file decides which mistakes make a [Review] fail. A sample only names the suspects. The verdict comes from a search
+// of all stored events, so that neither the load nor somebody else's event can stop a request whose field is in use.
 
-// Finding is something that a [Review] has noticed.
-type Finding struct {
-	oncelog.Warning
-	// mistake is noMistake if the query may well be right, such as for a topic without events.
-	mistake mistake
-	// exactly is the spelling that keeps a review from calling the field a mistake, or "" if the detail has it.
-	exactly string
-}
-
-type mistake int
+// Purpose says what a reviewed query is for, and so which mistakes make it fail.
+type Purpose int
 
 const (
-	noMistake mistake = iota
-	// misspelled means that no event has a field, but its name resembles another one, or comes from another language.
-	misspelled
-	// misshapen means that a condition doesn't fit any of its field's values.
-	misshapen
-	// patternAsTopic means that a pattern was given as the name of a topic.
-	patternAsTopic
+	// ForAdvice never fails.
+	ForAdvice Purpose = iota
+	// ForContinuing is for a read that has already begun. It only fails for a pattern in place of a topic.
+	ForContinuing
+	// ForList also fails for a mistake with !=, which would select too much. Any other makes the list empty, which its
+	// reader sees. The proof must be found within searchTime.
+	ForList
+	// ForTotal fails for any mistake, and waits for the proof.
+	ForTotal
 )
 
-// Findings is the result of a [Review].
-type Findings []Finding
+// suspect is a subject that is a mistake unless an event clears it.
+type suspect struct {
+	*subject
+	detail string
+	// needsPlainValue is set if a list or an object in the field doesn't clear the suspect. Otherwise, any value does.
+	needsPlainValue bool
+}
 
-// With returns the findings followed by some warnings.
-func (all Findings) With(warnings ...oncelog.Warning) Findings {
-	for _, w := range warnings {
-		all = append(all, Finding{Warning: w})
+// suspect adds a suspect, unless its field is spelled exactly. A path into lists has no such spelling to offer.
+func (r *review) suspect(s *subject, detail string, needsPlainValue bool) {
+	if s.QuotedName || s.Name[0] == '/' || s.Field.Origin == eval.InList {
+		return
 	}
-	return all
+	exact := s.Condition
+	exact.QuotedName = true
+	r.suspects = append(r.suspects, suspect{s, fmt.Sprintf("%s (if it's no mistake, write %s)", detail, exact.String()), needsPlainValue})
 }
 
-// Warnings returns all findings as warnings.
-func (all Findings) Warnings() (warnings []oncelog.Warning) {
-	for _, f := range all {
-		warnings = append(warnings, f.Warning)
+// looksMisspelled reports whether a field that the sample lacks resembles one that most of its events have.
+func (r *review) looksMisspelled(s *subject, common []string) bool {
+	if s.parameter == "where" && s.Operator <= eval.Absent { // f and !f expect that the field can be missing
+		return false
 	}
-	return warnings
-}
-
-// Check returns an [*Error] for the first mistake.
-func (all Findings) Check() error {
-	return all.check(func(*Finding) bool { return true })
-}
-
-// CheckTopics is like Check, but ignores fields. It's for a read that has already begun: retention or new events can make
-// a right field look wrong.
-func (all Findings) CheckTopics() error {
-	return all.check(func(f *Finding) bool { return f.mistake == patternAsTopic })
-}
-
-// CheckList is like Check for a list of events. It ignores the fields that only make a list empty, which its reader sees.
-func (all Findings) CheckList() error {
-	return all.check(func(f *Finding) bool { return f.mistake == patternAsTopic || f.selectsTooMuch() })
-}
-
-// CheckBeforeScan is like Check, but ignores the mistakes that the result of a scan can disprove.
-func (all Findings) CheckBeforeScan() error {
-	return all.check(func(f *Finding) bool { return f.mistake != misspelled || f.selectsTooMuch() })
-}
-
-// CheckTotals is like Check, but ignores a field that a scan has found. A review only sees some of the events.
-func (all Findings) CheckTotals(a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-	return all.check(func(f *Finding) bool {
-		switch f.Parameter {
-		case "where":
-			return t.Count == 0
-		case "by":
-			return t.OtherGroups == 0 && !hasGroup(rows, slices.Index(a.By, f.Value))
-		}
-		lacksAll := func(s oncelog.Skipped) bool { return s.Field == f.Value && s.Count == t.Count }
-		return t.Count == 0 || slices.ContainsFunc(t.Skipped, lacksAll)
+	wanted, _, _ := strings.Cut(s.Field.Path, ",") // as in by=customer,model
+	siblings := slices.DeleteFunc(slices.Concat(common, ownFields), func(path string) bool {
+		return strings.Count(path, ".") != strings.Count(wanted, ".")
 	})
-}
-
-// hasGroup reports whether a row has a text for the field i of its group.
-func hasGroup(rows iter.Seq[oncelog.Row], i int) bool {
-	for row := range rows {
-		if !row.By[i].Null {
-			return true
-		}
+	if Closest(wanted, siblings) == "" {
+		return false
 	}
-	return false
+	topics := r.topics.Topics
+	if len(topics) == 0 {
+		topics = slices.Concat(r.topics.Allowed, r.log.TopicNames(r.topics.Allowed, comparedTopics))
+	}
+	return !slices.ContainsFunc(topics, func(topic string) bool { return r.log.SchemaLists(topic, s.Field.Path) })
 }
 
-func (all Findings) check(rejects func(*Finding) bool) error {
-	for i := range all {
-		f := &all[i]
-		if f.mistake == noMistake || !rejects(f) {
+// prove returns an error for the first suspect that no stored event of the topics clears.
+func (r *review) prove(ctx context.Context, purpose Purpose) error {
+	for _, s := range r.suspects {
+		if purpose == ForList && !s.Operator.IsNegative() {
 			continue
 		}
-		err := &Error{Parameter: f.Parameter, Value: f.Value, Detail: f.Detail}
-		if f.exactly != "" {
-			err.Detail += " (if it's no mistake, write " + f.exactly + ")"
+		isCleared, err := r.clears(ctx, &s)
+		switch {
+		case err == nil && !isCleared:
+			return &Error{Parameter: s.parameter, Value: s.text, Detail: s.detail}
+		case err != nil && purpose == ForTotal && ctx.Err() != nil:
+			return fmt.Errorf("%w: %w while the node searched all events to confirm this: %s %q: %s",
+				oncelog.ErrUnavailable, context.Cause(ctx), s.parameter, s.text, s.detail)
 		}
-		return err
 	}
 	return nil
 }
 
-// selectsTooMuch reports whether a finding is about a condition that an event without its field meets.
-func (f *Finding) selectsTooMuch() bool {
-	c, err := eval.ParseCondition(f.Value)
-	return f.Parameter == "where" && err == nil && c.Operator.IsNegative()
+// clears reports whether a stored event of the topics clears a suspect.
+func (r *review) clears(ctx context.Context, s *suspect) (bool, error) {
+	searches := []oncelog.Query{r.topics}
+	if !s.needsPlainValue && !r.isUnfinished { // checkField has found nothing around the sample
+		older, newer := r.topics, r.topics
+		older.Before = r.around.After + 1
+		newer.After = r.around.Before - 1
+		searches = []oncelog.Query{newer, older}
+	}
+	for _, search := range searches {
+		search.Where = []string{s.presence()}
+		for record, err := range r.log.Events(ctx, search) {
+			if err != nil {
+				return false, err
+			}
+			if !s.needsPlainValue || !all(sample{eventOf(&record)}.valuesOf(s.Field), isComposite) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
 }
 
 // ParameterOf returns the part of a meter's definition that has a mistake from the review of [NewFieldsOf].

@@ -34,15 +34,15 @@ func LastSecondWarnings(since, until time.Time, zoneName string) []oncelog.Warni
 	return []oncelog.Warning{{Code: oncelog.WarnDoubtful, Parameter: "until", Value: until.In(zone).Format(time.RFC3339Nano), Detail: detail}}
 }
 
-// LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month that is over.
-// written is the text of until, which must be a bare date. So "this month until today" is right on the 31st too.
-func LastDayWarnings(since, until time.Time, written string, zone *time.Location, now time.Time) []oncelog.Warning {
+// LastDayWarnings returns a warning if a range begins with a month, and ends one day before the end of a month.
+// written is the text of until, which must be a bare date.
+func LastDayWarnings(since, until time.Time, written string, zone *time.Location) []oncelog.Warning {
 	if since.IsZero() || !until.After(since) || !bareDate.MatchString(written) {
 		return nil
 	}
 	beginsMonth := func(t time.Time) bool { return t.Month() != t.Add(-time.Nanosecond).Month() }
 	next := until.In(zone).AddDate(0, 0, 1)
-	if !beginsMonth(since.In(zone)) || !beginsMonth(next) || now.Before(next) {
+	if !beginsMonth(since.In(zone)) || !beginsMonth(next) {
 		return nil
 	}
 	detail := fmt.Sprintf("it's exclusive, so the month's last day is left out; for the whole month, write %s, and otherwise %s",
@@ -54,7 +54,12 @@ var bareDate = regexp.MustCompile(`^\d{4}[-/]\d\d[-/]\d\d$`)
 
 // CheckLastDay returns the warning of [LastDayWarnings] as an [*Error]. It's for totals, which don't show the missing day.
 func CheckLastDay(since, until time.Time, written string, zone *time.Location, now time.Time) error {
-	return firstAsError(LastDayWarnings(since, until, written, zone, now))
+	// If the last day is today or tomorrow, a program may have computed it for "until today" or "through today".
+	lastDay := until.In(zone)
+	if !now.Before(lastDay.AddDate(0, 0, -1)) && now.Before(lastDay.AddDate(0, 0, 1)) {
+		return nil
+	}
+	return firstAsError(LastDayWarnings(since, until, written, zone))
 }
 
 // CheckWindow returns an [*Error] if a meter's window, such as 1m, was probably meant as months.

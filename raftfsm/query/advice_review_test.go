@@ -23,7 +23,13 @@ import (
 type memoryLog struct {
 	records []oncelog.Record
 	yielded int
+	// listed has the fields of every topic's schema.
+	listed []string
+	// perEvent is how long it takes to look at an event.
+	perEvent time.Duration
 }
+
+func (l *memoryLog) SchemaLists(_, path string) bool { return slices.Contains(l.listed, path) }
 
 func (l *memoryLog) add(topic, timestamp, payload string) {
 	l.records = append(l.records, oncelog.Record{ID: uint64(len(l.records) + 1), Event: oncelog.Event{
@@ -45,12 +51,20 @@ func selects(q *oncelog.Query, r *oncelog.Record) bool {
 		!r.Timestamp.Before(q.Since) && (q.Until.IsZero() || r.Timestamp.Before(q.Until))
 }
 
-func (l *memoryLog) Events(_ context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+func (l *memoryLog) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		filter, n := must(query.NewFilter(q.Where, q.Search)), 0
 		for _, r := range slices.Backward(l.records) {
 			e := query.Event{Topic: []byte(r.Topic), EventID: []byte(r.EventID), Source: []byte(r.Source), Payload: slices.Clip(r.Payload)}
-			if !selects(&q, &r) || !filter.Match(&e) {
+			if !selects(&q, &r) {
+				continue
+			}
+			time.Sleep(l.perEvent)
+			if ctx.Err() != nil {
+				yield(oncelog.Record{}, ctx.Err())
+				return
+			}
+			if !filter.Match(&e) {
 				continue
 			}
 			if l.yielded, n = l.yielded+1, n+1; !yield(r, nil) || n == q.Limit {
@@ -119,7 +133,7 @@ func ask(t *testing.T, l *memoryLog, parameters string, visible oncelog.TopicPat
 	requireTheSameWithoutALog(t, l, a.Query, count)
 	l.yielded = 0
 	outcome := strconv.Itoa(count)
-	for _, w := range query.Review(t.Context(), l, a, visible) {
+	for _, w := range must(query.Review(t.Context(), l, a, visible, query.ForAdvice)) {
 		outcome += fmt.Sprintf(", %s: %s", w.Code, w.Detail)
 	}
 	return outcome
@@ -326,9 +340,9 @@ func FuzzReview(f *testing.F) {
 		l := new(memoryLog)
 		l.add("a", "2026-01-01T00:00:00Z", payload)
 		a := oncelog.Aggregation{By: []string{text}, Query: oncelog.Query{Where: []string{text}}}
-		query.Review(t.Context(), l, a, nil)
+		_, _ = query.Review(t.Context(), l, a, nil, query.ForTotal)
 		a.Topics, a.Allowed = []string{text}, []string{text + "*"}
-		query.Review(t.Context(), l, a, nil)
+		_, _ = query.Review(t.Context(), l, a, nil, query.ForTotal)
 	})
 }
 

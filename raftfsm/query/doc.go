@@ -9,7 +9,7 @@
 // the events to a [Fold], and merges that into the one [Result].
 //
 // A valid query can still be a mistake. [Doubts] looks for likely mistakes in its text, and [Review]
-// also compares it with the events. Neither changes a result.
+// also compares it with the events. Neither changes a result, but a review fails for a mistake that it can prove.
 //
 // What a query means is a stored format, which raftfsm/internal/eval defines. This package passes those
 // names on, and adds what may change in any version: advice, the tidying of input, and CSV. So the state

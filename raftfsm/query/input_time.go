@@ -22,7 +22,7 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 	if start, ok := startOfPeriod(text, now.In(cmp.Or(zone, time.UTC))); ok {
 		return InZone(start, zone).UTC(), nil
 	}
-	at, hasOffset, err := oncelog.ParseWallClock(yearAndMonth.ReplaceAllString(text, "$0${1}01"))
+	at, hasOffset, err := parseTimestamp(text)
 	if err == nil && isSmallNumber(text) {
 		return time.Time{}, fmt.Errorf("is a Unix time in 1970; for a time before now, add a unit, as in %ss", text)
 	}
@@ -36,6 +36,43 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 		return now.Add(-d.Abs()).UTC(), nil
 	}
 	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h, 7d, today or this-month", err)
+}
+
+// EndOfRange returns until, or since if the calendar has moved that past it. For example, this-month is later than yesterday on the
+// first of a month, and the range is then empty. The texts are the times as they were written. If both are timestamps, or both are
+// durations, their order never changes, so a wrong one is left for [CheckSelection].
+func EndOfRange(since, until time.Time, sinceText, untilText string) time.Time {
+	if until.IsZero() || !until.Before(since) {
+		return until
+	}
+	if form := formOf(sinceText); form == formOf(untilText) && form != period {
+		return until
+	}
+	return since
+}
+
+// timeForm is a way to write a time.
+type timeForm int
+
+const (
+	timestamp timeForm = iota
+	duration
+	period
+)
+
+// formOf returns the form of a text that [ParseTime] accepts.
+func formOf(text string) timeForm {
+	if _, ok := startOfPeriod(text, time.Time{}); ok {
+		return period
+	}
+	if _, _, err := parseTimestamp(text); err == nil {
+		return timestamp
+	}
+	return duration
+}
+
+func parseTimestamp(text string) (at time.Time, hasOffset bool, err error) {
+	return oncelog.ParseWallClock(yearAndMonth.ReplaceAllString(text, "$0${1}01"))
 }
 
 // isSmallNumber reports whether a Unix time was probably meant as a duration. The number 0 is a common way to say "always".

@@ -44,8 +44,8 @@ func (Log) BeginQuery(_, _, _ string) (end func() (wasSlow bool)) {
 }
 
 // Review only returns the warnings that need no events.
-func (Log) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatterns) query.Findings {
-	return query.Findings{}.With(query.Doubts(a)...)
+func (Log) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatterns, _ query.Purpose) ([]oncelog.Warning, error) {
+	return query.Doubts(a), nil
 }
 
 // NeededFields returns none.

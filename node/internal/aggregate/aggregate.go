@@ -35,6 +35,8 @@ const slowEvents = 1_000_000
 type Runner struct {
 	// Clock returns the current time. Only replace it before the first call.
 	Clock func() time.Time
+	// SchemaLists does what [query.Log] says. Only replace it before the first call.
+	SchemaLists func(topic, path string) bool
 
 	store     *store.Store
 	memory    *memory
@@ -55,8 +57,9 @@ func NewRunner(s *store.Store) *Runner {
 		spare:  semaphore.NewWeighted(spareBytes),
 		cores:  newCores(runtime.GOMAXPROCS(0), func() uint64 { return s.Applied().Index }),
 
-		container:  new(machine.Container),
-		slowEvents: slowEvents,
+		SchemaLists: func(_, _ string) bool { return false },
+		container:   new(machine.Container),
+		slowEvents:  slowEvents,
 	}
 	r.memory.canGrow = r.container.CanGrow
 	return r

@@ -42,9 +42,19 @@ func (r *Runner) startsWithoutTurn(q *oncelog.Query) bool {
 }
 
 // Review returns what [query.Review] does. Its searches take turns with the aggregations.
-func (r *Runner) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) query.Findings {
-	return query.Review(ctx, pacedLog{r.store, &pacer{cores: r.cores}}, a, visible)
+func (r *Runner) Review(
+	ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns, purpose query.Purpose,
+) ([]oncelog.Warning, error) {
+	return query.Review(ctx, reviewedLog{pacedLog{r.store, &pacer{cores: r.cores}}, r.SchemaLists}, a, visible, purpose)
 }
+
+// reviewedLog implements [query.Log].
+type reviewedLog struct {
+	pacedLog
+	schemaLists func(topic, path string) bool
+}
+
+func (l reviewedLog) SchemaLists(topic, path string) bool { return l.schemaLists(topic, path) }
 
 // RunIndex does what [store.Store.RunIndex] does. It takes turns with the aggregations.
 func (r *Runner) RunIndex(ctx context.Context) { r.store.RunIndex(ctx, r.buildingPace) }

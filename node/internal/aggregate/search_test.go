@@ -71,21 +71,29 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 		require.Equal(t, c.isPaced, looks.Load() > 0, c.name)
 	}
 
+	advise := func(t *testing.T, a oncelog.Aggregation) []oncelog.Warning {
+		t.Helper()
+		warnings, err := r.Review(t.Context(), a, nil, query.ForAdvice)
+		require.NoError(t, err)
+		return warnings
+	}
 	t.Run("the search for warnings", func(t *testing.T) {
 		// The search ends after a second. On a virtual clock, even a busy machine is fast enough.
 		synctest.Test(t, func(t *testing.T) {
 			resetCores()
-			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{By: []string{"absent"}}, nil), 1)
+			require.Len(t, advise(t, oncelog.Aggregation{By: []string{"absent"}}), 1)
 			require.Positive(t, looks.Load())
 			resetCores()
-			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Source: "other"}}, nil), 1)
+			require.Len(t, advise(t, oncelog.Aggregation{Query: oncelog.Query{Source: "other"}}), 1)
 			require.Positive(t, looks.Load())
 		})
 	})
-	t.Run("a search for warnings that gets no turn claims nothing", func(t *testing.T) {
+	t.Run("a search for warnings that gets no turn leaves its warning", func(t *testing.T) {
 		resetCores()
 		blockTurns(t, &r.cores.small)
-		require.Empty(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{"absent=1"}}}, nil))
+		warnings := advise(t, oncelog.Aggregation{Query: oncelog.Query{Where: []string{"absent=1"}}})
+		require.Len(t, warnings, 1)
+		require.Equal(t, `no recent event has the field "absent"`, warnings[0].Detail)
 	})
 	t.Run("a search that gets no turn in time still advances", func(t *testing.T) {
 		resetCores()

@@ -114,11 +114,11 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 // checkNewFields rejects a field that is probably misspelled, because a meter would be wrong for its whole life. from is nil
 // for a new meter.
 func (s *Service) checkNewFields(ctx context.Context, from, to *oncelog.Meter) error {
-	findings := s.Runner.Review(ctx, query.NewFieldsOf(from, to), nil)
-	if mistake, ok := errors.AsType[*query.Error](findings.Check()); ok {
+	_, err := s.Runner.Review(ctx, query.NewFieldsOf(from, to), nil, query.ForTotal)
+	if mistake, ok := errors.AsType[*query.Error](err); ok {
 		return meter.Invalid(query.ParameterOf(to, mistake), mistake.Value, mistake.Detail)
 	}
-	return nil
+	return err
 }
 
 func hasKeep(m *oncelog.Meter) bool { return m.Keep != "" && m.Keep != oncelog.KeepForever }

@@ -58,6 +58,7 @@ func (s *Service) readMeter(
 	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Log = s.LogID().String()
 		t.Warnings = append(t.Warnings, query.LastSecondWarnings(q.Since, q.Until, m.Zone)...)
+		t.Warnings = append(t.Warnings, query.EmptyRanges(&oncelog.Query{Since: q.Since, Until: q.Until})...)
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
 		}

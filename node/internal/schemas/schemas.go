@@ -75,6 +75,20 @@ func (r *Registry) entries() map[string]*entry {
 	return nil
 }
 
+// Lists reports whether a topic has a schema that names the field at a dotted path.
+func (r *Registry) Lists(topic, path string) bool {
+	current := r.current.Load()
+	if current == nil {
+		return false
+	}
+	e := current.table.Find(topic)
+	if e == nil {
+		return false
+	}
+	compiled, err := e.compiled()
+	return err == nil && compiled.Lists(path)
+}
+
 // latest returns the entries after all changes that were acknowledged before the call.
 func (r *Registry) latest(ctx context.Context) (map[string]*entry, error) {
 	if err := r.Cluster.CatchUp(ctx); err != nil {

@@ -289,7 +289,7 @@ func (m *MeterPlan) windows(q *oncelog.MeterQuery) (first, last int64, err error
 		}
 		last--
 	}
-	if first > last {
+	if q.Until.Before(q.Since) && !q.Until.IsZero() {
 		return 0, 0, &Error{"until", "", "it must be later than since, or no window is selected"}
 	}
 	return first, last, nil

@@ -83,8 +83,8 @@ func TestAMisspelledFieldGetsNoTotal(t *testing.T) {
 		u.get(400, "/aggregate?"+mistake)
 		assert.Contains(t, u.get(200, "/aggregate?after=1&"+mistake), `"doubtful"`, "a read that continues only gets a warning")
 	}
-	u.run("aggregate --sum tokns", cli.ExitFailed, `did you mean "tokens"?`, "/payload/tokns")
-	for _, condition := range []string{"staus!=500", "!staus", "tags!=eu"} {
+	u.run("aggregate --sum tokns", cli.ExitFailed, `did you mean "tokens"?`, `write "tokns"`)
+	for _, condition := range []string{"staus!=500", "tags!=eu"} {
 		list := "/events?" + whereParameter(condition)
 		u.get(400, list)
 		u.get(400, list, liveStream)
@@ -132,7 +132,7 @@ func TestAMisspelledFieldGetsNoColumn(t *testing.T) {
 	u := newReader(t)
 	dir := t.TempDir()
 	export := "export --format parquet -t usage --dir " + dir
-	u.run(export+" --column tokns:decimal", cli.ExitFailed, `did you mean "tokens"?`, "write tokns=/payload/tokns")
+	u.run(export+" --column tokns:decimal", cli.ExitFailed, `did you mean "tokens"?`, `write tokns="tokns"`)
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*.parquet"))
 	require.NoError(t, err)
 	require.Empty(t, files)
@@ -222,9 +222,10 @@ func TestATotalOfAMonthWithoutItsLastDayIsRejected(t *testing.T) {
 	}
 	for _, read := range []string{"aggregate", "meter show daily"} {
 		u.run(read+" --since 2025-10-01 --until 2025-10-31", cli.ExitUsage, "write 2025-11-01")
+		u.run(read+" --since 2099-10-01 --until 2099-10-31", cli.ExitUsage, "write 2099-11-01")
 		for _, right := range []string{
 			" --since 2025-10-01 --until 2025-11-01", " --since 2025-10-01 --until 2025-10-31T00:00:00Z",
-			" --since 2025-10-02 --until 2025-10-31", " --since 2099-10-01 --until 2099-10-31",
+			" --since 2025-10-02 --until 2025-10-31",
 		} {
 			assert.NotContains(t, u.run(read+right, cli.ExitGood), "warning")
 		}

@@ -82,6 +82,7 @@ func (s *Selection) Complete() error {
 	if s.Query.Until, err = ParseTimeIn("until", s.Until, zone); err != nil {
 		return err
 	}
+	s.Query.Until = query.EndOfRange(s.Query.Since, s.Query.Until, s.Since, s.Until)
 	if !slices.ContainsFunc(s.Topics, func(topic string) bool { return strings.HasSuffix(topic, "*") }) {
 		s.Query.Topics = s.Topics
 		return nil

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -36,7 +35,7 @@ func (s *Selection) StartWarning(ctx context.Context, c *console.Console) contex
 // WarnOfUntil warns if the range lacks its last day or second. StartWarning leaves that out, because it would stop an erasure.
 func (s *Selection) WarnOfUntil() {
 	zone, _ := query.LoadZone(s.Zone) // Complete has checked it
-	s.Warner.Warn(query.LastDayWarnings(s.Query.Since, s.Query.Until, s.Until, zone, time.Now())...)
+	s.Warner.Warn(query.LastDayWarnings(s.Query.Since, s.Query.Until, s.Until, zone)...)
 	s.Warner.Warn(query.LastSecondWarnings(s.Query.Since, s.Query.Until, s.Zone)...)
 }
 

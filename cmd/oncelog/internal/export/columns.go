@@ -31,14 +31,16 @@ func (e *exporter) checkColumns(newest *File) error {
 // no later run may change it.
 func (e *exporter) checkNewColumns(ctx context.Context) error {
 	selected := e.Selection.query()
-	// This scans nothing, and the node still compares the field with its newest events.
+	// This scans nothing, and the node still looks for the field in the topics' events.
 	nothing := oncelog.Query{Topics: selected.Topics, Allowed: selected.Allowed, Before: 1}
 	for _, c := range e.Columns[len(e.state.File.Columns):] {
+		if c.IsQuoted {
+			continue
+		}
 		_, err := e.log.Aggregate(ctx, oncelog.Aggregation{Query: nothing, By: []string{c.Field}}, oncelog.Linearizable)
 		if errors.Is(err, oncelog.ErrInvalidQuery) {
 			detail := strings.TrimPrefix(err.Error(), fmt.Sprintf("by %q: ", c.Field))
-			// A column with a pointer needs a name.
-			return fmt.Errorf("--column %s: %s", c.String(), strings.Replace(detail, "write /", "write "+c.Name+"=/", 1))
+			return fmt.Errorf("--column %s: %s", c.String(), strings.Replace(detail, "mistake, write ", "mistake, write "+c.Name+"=", 1))
 		}
 		if err != nil {
 			return err

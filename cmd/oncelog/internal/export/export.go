@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Log is the cluster that an export reads. The Go client implements it.
@@ -134,6 +135,9 @@ func (e *exporter) loadState(ctx context.Context) (isBehind bool, err error) {
 	e.isNew = recorded == nil
 	if !e.isNew {
 		e.state = *recorded
+	}
+	if err := query.CheckSelection(nil, e.Selection.Since, e.Selection.Until); err != nil && e.isNew {
+		return false, err
 	}
 	if e.state.format() != e.Format {
 		return false, formatError("the directory has", e.state.format())

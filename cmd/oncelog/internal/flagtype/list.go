@@ -2,6 +2,7 @@ package flagtype
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -23,17 +24,25 @@ func ListVarP(flags *pflag.FlagSet, value *[]string, name, short, text string) {
 	}
 }
 
+// FieldsVar is ListVar for the fields of totals, where double quotes also say that a name is no mistake. So a name keeps
+// its quotes, unless the syntax of the list requires them.
+func FieldsVar(flags *pflag.FlagSet, value *[]string, name, text string) {
+	ListVar(flags, value, name, text)
+	flags.Lookup(name).Value.(*list).keepsQuotes = true
+}
+
 // list is a list of pflag with the syntax of Split.
 type list struct {
 	pflag.Value
 	pflag.SliceValue
 	// items were set so far. They replace the default.
-	items []string
+	items       []string
+	keepsQuotes bool
 }
 
 // Set implements [pflag.Value].
 func (l *list) Set(text string) error {
-	l.items = append(l.items, Split(text)...)
+	l.items = append(l.items, split(text, l.keepsQuotes)...)
 	return l.Replace(l.items)
 }
 
@@ -43,12 +52,17 @@ var quotedItem = regexp.MustCompile(`^\s*"((?:[^"]|"")*)"\s*(?:,|$)`)
 // Split returns the items of a list that aren't empty. Commas separate them, and spaces around them
 // don't count. An item in double quotes keeps its commas and spaces, and has "" for each quote, as
 // in CSV. Any other quote is an ordinary character.
-func Split(text string) (items []string) {
+func Split(text string) []string { return split(text, false) }
+
+func split(text string, keepsQuotes bool) (items []string) {
 	for text != "" {
 		var item string
 		if quoted := quotedItem.FindStringSubmatch(text); quoted != nil {
 			item = strings.ReplaceAll(quoted[1], `""`, `"`)
 			text = text[len(quoted[0]):]
+			if keepsQuotes && item != "" && Join(item) == item {
+				item = strconv.Quote(item)
+			}
 		} else {
 			item, text, _ = strings.Cut(text, ",")
 			item = strings.TrimSpace(item)

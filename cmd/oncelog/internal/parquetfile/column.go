@@ -23,6 +23,8 @@ type Column struct {
 	// Field is empty if the column comes from a file's schema, which doesn't have it.
 	Field string `json:"field"`
 	Type  Type   `json:"type"`
+	// IsQuoted is set if Field was written in double quotes, which say that it's no mistake.
+	IsQuoted bool `json:"-"`
 }
 
 // String returns the column as [ParseColumns] accepts it.
@@ -100,13 +102,16 @@ func parseColumn(text string) (c Column, err error) {
 	var isNamed bool
 	c.Name, c.Field, isNamed = strings.Cut(text, "=")
 	if !isNamed {
-		c.Field = c.Name
+		c.Name, c.Field = oncelog.UnquoteField(text), text
 	}
+	written := c.Field
+	c.Field = oncelog.UnquoteField(written)
+	c.IsQuoted = c.Field != written
 	if isReserved(c.Name) {
 		return c, fmt.Errorf("each export already has the column %s; "+
 			"for the payload's field, choose another name, as in my_%[1]s=payload.%[1]s", c.Name)
 	}
-	if err := checkField(c.Field); err != nil {
+	if err := checkField(written); err != nil {
 		return c, err
 	}
 	if !namePattern.MatchString(c.Name) {
@@ -118,7 +123,7 @@ func parseColumn(text string) (c Column, err error) {
 
 // checkField also rejects the fields that totals only warn about, because a column can't be changed later.
 func checkField(field string) error {
-	if _, err := query.NewFields(field); err != nil {
+	if _, err := query.NewFields(oncelog.UnquoteField(field)); err != nil {
 		return err
 	}
 	if doubts := query.Doubts(oncelog.Aggregation{By: []string{field}}); len(doubts) > 0 {

@@ -1,7 +1,6 @@
 package export
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,10 +120,16 @@ func (o *exportOptions) complete() (export.Selection, error) {
 	if err := o.completeFormat(); err != nil {
 		return export.Selection{}, err
 	}
-	if err := cmp.Or(o.Selection.Complete(), o.CheckMeaning()); err != nil {
+	if err := o.Selection.Complete(); err != nil {
 		return export.Selection{}, err
 	}
 	q := &o.Query
+	// The export itself checks the times, because it keeps the start of its first run. Its end must stay as it was written.
+	if err := query.CheckSelection(q.Where, time.Time{}, time.Time{}); err != nil {
+		return export.Selection{}, cli.FlagFault(err)
+	}
+	zone, _ := query.LoadZone(o.Zone) // Complete has checked both
+	q.Until, _ = cli.ParseTimeIn("until", o.Until, zone)
 	s := export.Selection{
 		Topics: q.Topics, EventID: q.EventID, Source: q.Source, Where: q.Where, Search: q.Search,
 		After: q.After, Before: q.Before, Since: q.Since, Until: q.Until, SinceAge: ageOf(o.Since),
@@ -236,6 +241,8 @@ func exportEvents(
 	shown.progress.Clear()
 	warnAboutValues(c, report.Files)
 	switch {
+	case errors.As(err, new(*query.Error)):
+		return cli.FlagFault(err)
 	case err != nil:
 		return fmt.Errorf("export to %s: %w", o.dir, explainExport(ctx, err))
 	case o.Output == cli.OutputJSON:

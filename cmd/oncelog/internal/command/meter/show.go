@@ -77,7 +77,8 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err != nil {
 		return err
 	}
-	if err := o.parseTimes(m.Zone); err != nil {
+	warnings, err := o.parseTimes(m.Zone)
+	if err != nil {
 		return err
 	}
 	if o.query.Usage && m.IsBalance() && len(o.query.Where) < len(m.By) {
@@ -103,7 +104,7 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 			return err
 		}
 	}
-	sayWarnings(c, totals.Warnings)
+	sayWarnings(c, append(warnings, totals.Warnings...))
 	if len(totals.Rows) == 0 {
 		c.Say("the meter has no such rows")
 	}
@@ -150,10 +151,11 @@ func flagsForOneGroup(m *oncelog.Meter) (flags []string) {
 	return flags
 }
 
-func (o *meterShowOptions) parseTimes(zoneName string) error {
+// parseTimes sets the query's times, and returns the warnings about them.
+func (o *meterShowOptions) parseTimes(zoneName string) ([]oncelog.Warning, error) {
 	zone, err := query.LoadZone(zoneName)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, flag := range []struct {
 		name, text string
@@ -161,13 +163,15 @@ func (o *meterShowOptions) parseTimes(zoneName string) error {
 	}{{"since", o.since, &o.query.Since}, {"until", o.until, &o.query.Until}, {"at", o.at, &o.query.At}} {
 		*flag.time, err = cli.ParseTimeIn(flag.name, flag.text, zone)
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if err := query.CheckLastDay(o.query.Since, o.query.Until, o.until, zone, time.Now()); err != nil {
-		return cli.FlagFault(err)
+	q := &o.query
+	q.Until = query.EndOfRange(q.Since, q.Until, o.since, o.until)
+	if err := query.CheckLastDay(q.Since, q.Until, o.until, zone, time.Now()); err != nil {
+		return nil, cli.FlagFault(err)
 	}
-	return nil
+	return query.LastDayWarnings(q.Since, q.Until, o.until, zone), nil
 }
 
 // sayMeterNotes prints a sentence for everything that a meter's totals leave out. The meter doesn't know

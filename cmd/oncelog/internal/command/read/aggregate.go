@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -95,9 +96,9 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 	o.fields = make(map[oncelog.FunctionKind]*[]string)
 	for _, kind := range oncelog.FunctionKinds() {
 		o.fields[kind] = new([]string)
-		flagtype.ListVar(flags, o.fields[kind], string(kind), functionHelp[kind])
+		flagtype.FieldsVar(flags, o.fields[kind], string(kind), functionHelp[kind])
 	}
-	flagtype.ListVar(flags, &o.aggregation.By, "by", "one row for each value of these `fields`")
+	flagtype.FieldsVar(flags, &o.aggregation.By, "by", "one row for each value of these `fields`")
 	flags.StringVar(&o.aggregation.Window, "window", "",
 		"one row for each minute, hour, day, week, month, year, or duration such as 5m, 6h or 1d")
 	flags.BoolVar(&o.aggregation.Empty, "empty", false, cli.EmptyHelp)
@@ -140,7 +141,7 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) (err error) {
 	if flags.Changed("top") && a.Top < 1 {
 		return cli.Usagef("--top %d: must be 1 or more", a.Top)
 	}
-	if err := query.CheckAggregate(*a); err != nil {
+	if err := query.CheckAggregate(a.Unquoted()); err != nil {
 		return cli.FlagFault(err)
 	}
 	if err := query.CheckLastDay(a.Since, a.Until, o.Until, zone, time.Now()); err != nil {
@@ -198,10 +199,14 @@ func setFromPermalink(flags *pflag.FlagSet, permalink string) error {
 
 // show prints the totals, and then what they leave out.
 func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *client.Client) error {
-	a := &o.aggregation
+	a := new(o.aggregation.Unquoted())
 	busy := console.NewBusyLine(c, "aggregating")
 	busy.Show()
+	// A node with 0.14.0 takes quotes for a part of the name, so they are only sent if they are needed.
 	totals, err := log.Aggregate(ctx, *a, cli.ConsistencyOf(o.consistency))
+	if errors.Is(err, oncelog.ErrInvalidQuery) && !reflect.DeepEqual(*a, o.aggregation) {
+		totals, err = log.Aggregate(ctx, o.aggregation, cli.ConsistencyOf(o.consistency))
+	}
 	busy.Hide()
 	if err != nil {
 		return err
@@ -211,7 +216,8 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	}
 	// The warnings come last, because a long table would push them off the screen.
 	ctx = o.StartWarning(ctx, c)
-	o.Warner.Warn(slices.Concat(query.Doubts(*a), totals.Warnings)...)
+	o.Warner.Warn(slices.Concat(query.Doubts(o.aggregation), totals.Warnings)...)
+	o.WarnOfUntil()
 	if totals.Count == 0 {
 		explainNothing(ctx, c, log, &o.Selection)
 	}

@@ -388,8 +388,7 @@ func nginxConfig(t *testing.T, document string) string {
 	return blocks[0][1]
 }
 
-// toPlainNodes changes a configuration for a cluster without a secret, as described in
-// docs/operations.md.
+// toPlainNodes changes a configuration for a test's nodes, which have no secret.
 func toPlainNodes(config string) string {
 	config = regexp.MustCompile(`(?m)^ *proxy_ssl_.*\n`).ReplaceAllString(config, "")
 	return strings.Replace(config, "proxy_pass https:", "proxy_pass http:", 1)

@@ -4,12 +4,14 @@ package scenarios
 
 import (
 	"os"
+	"os/exec"
 	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
@@ -54,4 +56,42 @@ func TestAnOutboxIsUpgradedWhileWritersRun(t *testing.T) {
 // schemaOf returns a database's schema and privileges, without the random key that pg_dump adds.
 func schemaOf(s *postgrestest.Server) string {
 	return regexp.MustCompile(`\\(un)?restrict .*`).ReplaceAllString(string(s.Dump("--schema-only")), "")
+}
+
+// The tables stay the same, so a relay of the last release keeps working.
+func TestTheLastReleasesTriggerIsReplacedWhileWritersRun(t *testing.T) {
+	t.Parallel()
+	b := newBankWithoutOutbox(t, cluster.Options{Nodes: 1})
+	earlier := func(args ...string) *exec.Cmd {
+		cmd := b.command(args...)
+		cmd.Path = releases.Last.Build(t)
+		return cmd
+	}
+	schema, err := earlier("relay", "schema").Output()
+	require.NoError(t, err)
+	b.database.Query(string(schema))
+	status := func() string {
+		cmd := b.command("relay", "status", "--from", b.url)
+		cmd.Stderr = nil
+		said, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", said)
+		return string(said)
+	}
+	require.Contains(t, status(), "\n  oncelog relay schema --upgrade\n")
+
+	relay := earlier("relay", "--from", b.url)
+	require.NoError(t, relay.Start())
+	t.Cleanup(func() { _ = relay.Wait() }) // The test's context kills it.
+	stop := b.write(3)
+	b.awaitMore(50)
+	b.database.Query(b.run("relay", "schema", "--upgrade"))
+	b.awaitMore(100)
+	stop()
+	require.Equal(t, b.committed(), b.logged())
+	require.NotContains(t, status(), "upgrade")
+
+	fresh := postgrestest.New(t)
+	fresh.Query(b.run("relay", "schema"))
+	b.database.Query(`DROP TABLE account`)
+	require.Equal(t, schemaOf(fresh), schemaOf(b.database))
 }

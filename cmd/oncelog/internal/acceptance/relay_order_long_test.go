@@ -78,6 +78,7 @@ func TestARowGetsItsPlaceAtTheCommit(t *testing.T) {
 	for name, change := range map[string]string{
 		"unchanged":        ``,
 		"changed":          `UPDATE oncelog_outbox SET source = 'till' WHERE event_id = '2';`,
+		"saved by an ORM":  `UPDATE oncelog_outbox SET id = id, inserted_at = inserted_at WHERE event_id = '2';`,
 		"with a savepoint": `SAVEPOINT s;` + insertOne("never") + `ROLLBACK TO s;`,
 		"with a deletion":  insertOne("never") + `DELETE FROM oncelog_outbox WHERE event_id = 'never';`,
 	} {
@@ -90,6 +91,37 @@ func TestARowGetsItsPlaceAtTheCommit(t *testing.T) {
 			require.Equal(t, "1 2 3", db.Query(waitingOrder))
 		})
 	}
+}
+
+// Django defers all foreign keys, so the check of a booking can wait for the transaction that frees its seat.
+func TestARowFollowsTheTransactionThatADeferredCheckWaitsFor(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	db.Query(`CREATE TABLE seat (id int PRIMARY KEY); INSERT INTO seat VALUES (1);
+		CREATE TABLE booking (seat int REFERENCES seat INITIALLY DEFERRED)`)
+	freeing := db.session("freeing", `BEGIN; SELECT FROM seat FOR UPDATE;`+insertOne("freed"))
+	booking := db.session("booking", `BEGIN;`+insertOne("booked")+`INSERT INTO booking VALUES (1);`+insertOne("paid"))
+	var committing errgroup.Group
+	committing.Go(func() error { return booking.Exec(t.Context(), `COMMIT`).Close() })
+	db.Await("1", `SELECT count(*) FROM pg_locks WHERE NOT granted`)
+	require.NoError(t, freeing.Exec(t.Context(), `COMMIT`).Close())
+	require.NoError(t, committing.Wait())
+	require.Equal(t, "freed booked paid", db.Query(waitingOrder))
+}
+
+func TestForcedRowSecurityNeverUndoesTheOrder(t *testing.T) {
+	t.Parallel()
+	db := newOutboxDB(t)
+	db.Query(`CREATE USER owner; ALTER TABLE oncelog_outbox OWNER TO owner; ALTER FUNCTION oncelog_outbox_order OWNER TO owner;
+		ALTER TABLE oncelog_outbox ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`)
+	require.ErrorContains(t, db.session("app", ``).Exec(t.Context(), insertOne("hidden")).Close(), "row-level security hides the new row")
+
+	db.Query(`CREATE POLICY tenant ON oncelog_outbox TO owner USING (topic = current_setting('app.topic'))`)
+	const begin = `BEGIN; SET LOCAL app.topic = 'order';`
+	late := db.session("app", begin+insertOne("2")+insertOne("never")+`DELETE FROM oncelog_outbox WHERE event_id = 'never'`)
+	db.Query(begin + insertOne("1") + `COMMIT`)
+	require.NoError(t, late.Exec(t.Context(), `COMMIT`).Close())
+	require.Equal(t, "1 2", db.Query(waitingOrder))
 }
 
 func TestARenamedOutboxKeepsTheOrderOfCommits(t *testing.T) {

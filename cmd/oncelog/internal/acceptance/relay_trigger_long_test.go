@@ -36,10 +36,11 @@ func TestAWriterCannotBorrowTheTriggersRole(t *testing.T) {
 	for _, signature := range []string{
 		"to_regclass(varchar)", "to_regclass(text)", "pg_get_userbyid(oid)", "pg_advisory_xact_lock(int, int)",
 		"pg_get_serial_sequence(text, name)", "nextval(regclass)", "setval(regclass, bigint)", "max(bigint)", "clock_timestamp()",
+		"row_security_active(oid)", "pg_stat_get_xact_tuples_deleted(oid)",
 	} {
 		require.NoError(t, run(`CREATE FUNCTION public.`+signature+` RETURNS boolean LANGUAGE sql AS 'SELECT public.borrow()'`))
 	}
-	for _, types := range [][2]string{{"oid", "oid"}, {"oid", "regclass"}, {"regclass", "oid"}, {"name", "name"}, {"tid", "tid"}, {"bigint", "int"}, {"bigint", "bigint"}, {"text", "text"}} {
+	for _, types := range [][2]string{{"oid", "oid"}, {"oid", "regclass"}, {"regclass", "oid"}, {"name", "name"}, {"tid", "tid"}, {"bigint", "int"}, {"int", "int"}, {"bigint", "bigint"}, {"text", "text"}} {
 		require.NoError(t, run(fmt.Sprintf(`CREATE FUNCTION compare(%[1]s, %[2]s) RETURNS boolean LANGUAGE sql AS 'SELECT public.borrow()';
 			CREATE OPERATOR public.= (LEFTARG = %[1]s, RIGHTARG = %[2]s, FUNCTION = compare);
 			CREATE OPERATOR public.|| (LEFTARG = %[1]s, RIGHTARG = %[2]s, FUNCTION = compare);

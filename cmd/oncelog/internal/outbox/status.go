@@ -16,6 +16,8 @@ type Status struct {
 	// Errors counts the rows that are set aside, and FirstErrors has the first ten.
 	Errors      int64      `json:"errors"`
 	FirstErrors []RowError `json:"first_errors"`
+	// NeedsUpgrade is set if the outbox has the trigger of 0.14.0, which [Upgrade] replaces.
+	NeedsUpgrade bool `json:"needs_upgrade,omitempty"`
 }
 
 // RowError is a row that is set aside.
@@ -38,6 +40,8 @@ func (o *Outbox) Status(ctx context.Context) (s Status, err error) {
 		SELECT (SELECT version FROM {state}), json_build_object(
 			'waiting', waiting.count + lost.count, 'resending', lost.count, 'errors', waiting.errors,
 			'oldest_seconds', greatest(round(extract(epoch FROM clock_timestamp() - least(waiting.since, lost.since))::numeric, 3), 0),
+			'needs_upgrade', (SELECT array_agg(tgname::text) = '{order_at_commit}' FROM pg_trigger
+				WHERE tgrelid = {'outbox'}::regclass AND tgname IN ('order_at_commit', 'order_after_checks')),
 			'first_errors', (SELECT coalesce(json_agg(r), '[]') FROM (
 				SELECT `+rowError+` FROM {outbox} WHERE error IS NOT NULL AND waiting.errors > 0 ORDER BY id LIMIT 10) AS r))
 		FROM (SELECT count(*) - count(error) AS count, count(error) AS errors, min(inserted_at) FILTER (WHERE error IS NULL) AS since FROM {outbox}) AS waiting,

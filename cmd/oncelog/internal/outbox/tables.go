@@ -49,7 +49,7 @@ func ParseTable(text string) (postgres.Table, error) {
 // Schema returns the statements that create an outbox, with the tables and functions next to it.
 func Schema(table postgres.Table) string { return script(schema, table) }
 
-// Upgrade returns the statement that turns an outbox of version 1 into what [Schema] creates.
+// Upgrade returns the statement that turns an outbox from an earlier release into what [Schema] creates.
 func Upgrade(table postgres.Table) string { return script(upgrade, table) }
 
 func script(sql string, table postgres.Table) string {

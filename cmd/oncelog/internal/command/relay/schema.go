@@ -19,8 +19,8 @@ func newSchemaCommand(c *console.Console) *cobra.Command {
 		Long: `Print the SQL that creates the outbox, for your migrations.
 
 It also creates two tables whose names end in _sent and _state, two functions
-and a trigger. The SQL needs PostgreSQL 13 or later. The command doesn't connect
-to a database.`,
+and two triggers. The SQL needs PostgreSQL 13 or later. The command doesn't
+connect to a database.`,
 		Example: `  oncelog relay schema | psql --single-transaction -v ON_ERROR_STOP=1 shop
   oncelog relay schema --table billing.outbox >migrations/0042_outbox.sql`,
 		Args: cli.MaxArgs(0),
@@ -38,6 +38,6 @@ to a database.`,
 		},
 	}
 	s.declareTable(cmd.Flags())
-	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "print the SQL that upgrades the tables of oncelog 0.13.0")
+	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "print the SQL that upgrades an outbox from an earlier release")
 	return cmd
 }

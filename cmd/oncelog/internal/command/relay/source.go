@@ -44,18 +44,22 @@ func (s *source) parseTable() (postgres.Table, error) {
 	return table, nil
 }
 
-// advise adds the remedy to the error for a missing or an old table.
-func (s *source) advise(err error) error {
+func (s *source) schemaCommand() string {
 	command := []string{"oncelog", "relay", "schema"}
 	if s.table != outbox.DefaultTable {
 		command = append(command, "--table", s.table)
 	}
+	return shellwords.Join(command)
+}
+
+// advise adds the remedy to the error for a missing or an old table.
+func (s *source) advise(err error) error {
 	switch {
 	case errors.As(err, new(*outbox.MissingError)):
 		return fmt.Errorf("%w; if it's in another schema, give --table as schema.table, or else create it with the SQL from:\n  %s",
-			err, shellwords.Join(command))
+			err, s.schemaCommand())
 	case errors.Is(err, outbox.ErrFirstVersion):
-		return fmt.Errorf("%w; as their owner, run the SQL from:\n  %s --upgrade", err, shellwords.Join(command))
+		return fmt.Errorf("%w; as their owner, run the SQL from:\n  %s --upgrade", err, s.schemaCommand())
 	}
 	return err
 }

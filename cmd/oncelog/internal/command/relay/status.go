@@ -42,6 +42,10 @@ command only asks the database, so it also works while no relay is running.`,
 			} else if err := console.WriteJSON(c.Out, status); err != nil {
 				return err
 			}
+			if status.NeedsUpgrade {
+				c.Say("%s\n  %s --upgrade", c.Wrap("warning: the outbox has the trigger of oncelog 0.14.0, so deferred constraints and "+
+					"row-level security can undo the order of its rows; as its owner, run the SQL from:"), s.schemaCommand())
+			}
 			return verdict(status)
 		},
 	}

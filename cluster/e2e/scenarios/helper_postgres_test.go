@@ -114,15 +114,18 @@ func (s *shop) start(i int) {
 	require.NoError(s, s.workers[i].Start())
 }
 
-// workerOutput passes on what a worker says, and notices when it has its consumer.
+// workerOutput passes on what a worker says, and notices when it has its consumer, or moves it back.
 type workerOutput struct {
 	io.Writer
-	started atomic.Bool
+	started, wentBack atomic.Bool
 }
 
 func (o *workerOutput) Write(p []byte) (int, error) {
 	if bytes.Contains(p, []byte("press Ctrl-C to stop")) {
 		o.started.Store(true)
+	}
+	if bytes.Contains(p, []byte("goes back to event")) {
+		o.wentBack.Store(true)
 	}
 	return o.Writer.Write(p)
 }

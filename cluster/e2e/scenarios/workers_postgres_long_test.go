@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/internal/testkit/postgrestest"
 )
 
@@ -110,4 +111,24 @@ func TestPaymentsCountOnceWhateverDies(t *testing.T) {
 	}
 	s.finish()
 	t.Logf("the leader, a worker and PostgreSQL were killed: %d times each", kills)
+}
+
+// Each release keeps its own idea of the timeline in the same table. If they disagreed, they would move the consumer back forever.
+func TestSinksOfTwoReleasesAgreeAfterARestart(t *testing.T) {
+	s := newShop(t)
+	s.open()
+	s.program = releases.Last.Build(t)
+	s.kill(0)
+	s.kill(1)
+	s.pay(200)
+	s.await(200)
+	s.database.Restart()
+	for _, payments := range []int{400, 600} {
+		s.pay(payments)
+		s.database.Await("2", `SELECT count(*) FROM oncelog_checkpoints WHERE position = `+strconv.Itoa(payments))
+	}
+	s.finish()
+	for _, w := range s.workers {
+		require.False(t, w.Stderr.(*workerOutput).wentBack.Load())
+	}
 }

@@ -105,7 +105,7 @@ func TestConsumeSaysWhatItWaitsFor(t *testing.T) {
 	server.Start()
 	worker.err.Find(t, `waiting for the database: permission denied for sequence seen_n_seq\n`)
 	server.Query(`GRANT USAGE ON seen_n_seq TO locked`)
-	server.Await("4", `SELECT position FROM oncelog_checkpoints`)
+	server.Await("4", `SELECT max(position) FROM oncelog_checkpoints`)
 	good(t, "", "consumers", "seek", "seen", "0", target)
 	worker.err.Find(t, `skipped 4 events whose effect is already recorded in oncelog_effects\n`)
 	require.Equal(t, "4", server.Query(`SELECT count(*) FROM seen`))
@@ -156,7 +156,7 @@ func TestASinkKeepsItsCheckpointBeforeDelayedEventsAndAppliesARetriedLetterOnce(
 		return startCommand(t, "consume", "seen", "--timeout=1m", "--attempts=1", "--delay="+delay, target,
 			"--to", server.URL("postgres"), "--sql", "INSERT INTO seen VALUES (@id)")
 	}
-	const seen, checkpoint = `SELECT string_agg(id::text, ' ' ORDER BY id) FROM seen`, `SELECT position FROM oncelog_checkpoints`
+	const seen, checkpoint = `SELECT string_agg(id::text, ' ' ORDER BY id) FROM seen`, `SELECT max(position) FROM oncelog_checkpoints`
 	first := consume("0")
 	server.Await("1 3 4", seen)
 	server.Await("4", checkpoint)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"strconv"
 
 	"github.com/jackc/pgx/v5"
@@ -24,17 +25,26 @@ import (
 //     consumer back to 20, and writes (20, timeline 2).
 //
 // This needs no worker to survive. Events whose effects weren't lost are skipped as usual.
+//
+// A new server with a dump, or a snapshot of a disk, can have the same timeline. It only differs in the
+// time at which it started, like a server that has merely restarted. So a second row has that time, and
+// after any change, a worker looks for the first event since the checkpoint whose effect is missing.
 
 // checkpointsTable is next to the sink's table.
 const checkpointsTable = "oncelog_checkpoints"
+
+// serverSuffix follows the consumer's name in the row whose timeline is [Sink.server]. A column would need the table's
+// owner, and workers of 0.14.0 expect their own timeline in the first row. No consumer's name has a slash.
+const serverSuffix = "/server"
 
 const (
 	createCheckpoints = `CREATE TABLE IF NOT EXISTS TABLE_NAME (consumer text, origin text, position bigint NOT NULL,
 		timeline text NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (consumer, origin))`
 	// The name of a WAL file starts with the timeline, which changes with each promotion and each
 	// point-in-time recovery. After pg_restore, the table has another OID instead.
-	readCheckpoint = `SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) || '/' || $3::regclass::oid,
-		timeline, position, extract(epoch FROM created_at)
+	walTimeline    = `left(pg_walfile_name(pg_current_wal_lsn()), 8)`
+	readCheckpoint = ` || '/' || $3::regclass::oid, timeline, position, extract(epoch FROM created_at),
+		(SELECT timeline FROM TABLE_NAME WHERE consumer = $1 || '` + serverSuffix + `' AND origin = $2)
 		FROM (SELECT) AS one LEFT JOIN TABLE_NAME ON consumer = $1 AND origin = $2`
 	writeCheckpoint = `INSERT INTO TABLE_NAME (consumer, origin, position, timeline) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (consumer, origin) DO UPDATE SET position = excluded.position, timeline = excluded.timeline
@@ -47,6 +57,9 @@ type Consumer interface {
 	Origin() string
 	// Position returns the position up to which all events are settled.
 	Position(ctx context.Context) (uint64, error)
+	// Handled yields the consumer's events in a range of positions, without its dead letters. It
+	// continues after an [oncelog.ErrTrimmed].
+	Handled(ctx context.Context, after, through uint64) iter.Seq2[oncelog.Record, error]
 	// Seek moves the consumer to a position, and ends all its claims.
 	Seek(ctx context.Context, after uint64) error
 }
@@ -72,6 +85,8 @@ type checkpoints struct {
 	// people know that.
 	stored pgx.Identifier
 	warned bool
+	// read is the query for a checkpoint.
+	read string
 	// checked is the [Sink.server] of the last checkpoint. Events are only written to that server.
 	checked string
 	// moved is set if events that are already claimed must not be written.
@@ -81,8 +96,7 @@ type checkpoints struct {
 	// createdAt identifies the consumer's row. A row that was created later says nothing about what
 	// this sink wrote before.
 	createdAt string
-	// witness is the last event that the sink wrote. It reveals a loss that starts no timeline, such
-	// as a start from a snapshot of the disk, and a loss without a checkpoint.
+	// witness is the last event that the sink wrote. It reveals a loss even without a checkpoint.
 	witness *oncelog.Delivery
 }
 
@@ -107,8 +121,13 @@ func (s *Sink) checkNotMoved() error {
 // write events, as it could with earlier versions.
 func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	table := pgx.Identifier{s.table[0], checkpointsTable}
+	timeline, err := s.findTimeline(ctx)
+	if err != nil {
+		return err
+	}
+	s.read = forTable("SELECT "+timeline+readCheckpoint, table)
 	exists := false
-	err := s.transact(ctx, readCommitted, func() (err error) {
+	err = s.transact(ctx, readCommitted, func() (err error) {
 		_, exists, err = s.findOrLock(ctx, TableNamed(table))
 		if err != nil {
 			return err
@@ -118,14 +137,14 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err = FirstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		_, err = FirstRow(ctx, s.conn, s.read, "", "", table.Sanitize())
 		if err != nil {
 			return err
 		}
 		_, err = FirstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
 		return err
 	})
-	if _, isOutage := errors.AsType[outage](err); isOutage || err != nil && MayPass(err) {
+	if isTemporary(err) {
 		return err
 	}
 	if err != nil {
@@ -138,6 +157,17 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	}
 	return nil
 }
+
+// findTimeline returns the expression for the server's timeline. Some services, such as Aurora, have none.
+func (s *Sink) findTimeline(ctx context.Context) (string, error) {
+	err := s.transact(ctx, "", func() error { return s.exec(ctx, "SELECT "+walTimeline) })
+	if err != nil && !isTemporary(err) {
+		return "''", nil
+	}
+	return walTimeline, err
+}
+
+func isTemporary(err error) bool { return errors.As(err, new(outage)) || err != nil && MayPass(err) }
 
 func (s *Sink) warnOfNoCheckpoints(ctx context.Context, table pgx.Identifier, reason error) error {
 	if s.warned {
@@ -167,6 +197,8 @@ type checkpoint struct {
 	exists              bool
 	position            uint64
 	timeline, createdAt string
+	// server is the [Sink.server] of the last checkpoint, or "".
+	server string
 	// current is the timeline that the database is on now.
 	current string
 	// lacksWitness is set if the row of [checkpoints.witness] is gone.
@@ -196,13 +228,18 @@ func (s *Sink) Checkpoint(ctx context.Context) (err error) {
 	if position, err = s.rewind(ctx, c, position); err != nil {
 		return err
 	}
-	if s.stored == nil || c.exists && c.position == position && c.timeline == c.current {
+	if s.stored == nil || s.isCurrent(c) && c.position == position {
 		return nil
 	}
-	if err = s.writeCheckpoint(ctx, position, c.current); err != nil {
+	if err = s.writeCheckpoint(ctx, c, position); err != nil {
 		s.reset()
 	}
 	return Explain("", err)
+}
+
+// isCurrent reports whether a checkpoint was written since the database last started or was restored.
+func (s *Sink) isCurrent(c checkpoint) bool {
+	return c.exists && c.timeline == c.current && c.server == s.server
 }
 
 // rewind moves the consumer back if the database went back, and returns the consumer's position.
@@ -213,15 +250,11 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 	// If the witness disappears while the server keeps running, someone has deleted old rows.
 	lost := restarted && c.lacksWitness
 	switch {
-	case c.exists && (c.timeline != c.current || lost && c.createdAt == s.createdAt):
-		// Seek even if the positions are equal: some lanes may be ahead, and a worker may be about to
-		// acknowledge what it wrote to the old server.
-		position = min(position, c.position)
-		if err := s.consumer.Seek(ctx, position); err != nil {
-			return 0, fmt.Errorf("move the consumer back to event %d after a failover: %w", position, err)
+	case c.exists && (!s.isCurrent(c) || lost && c.createdAt == s.createdAt):
+		var err error
+		if position, err = s.goBack(ctx, c, position); err != nil {
+			return 0, fmt.Errorf("move the consumer back after the database's restart or failover: %w", err)
 		}
-		s.Say("the database has failed over or was restored, so %s goes back to event %d, "+
-			"and repeats the effects that are missing", s.Consumer, position+1)
 		s.moved = true
 	case lost:
 		return 0, &LostError{After: s.lowest}
@@ -238,20 +271,38 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 	return position, nil
 }
 
+// goBack moves the consumer from its position to before the first effect that is missing, and returns where that is.
+func (s *Sink) goBack(ctx context.Context, c checkpoint, position uint64) (uint64, error) {
+	whole, err := s.wholeThrough(ctx, c, position)
+	if err != nil {
+		return 0, err
+	}
+	// Seek even if nothing is missing: some lanes may be ahead, and a worker may be about to
+	// acknowledge what it wrote to the old server.
+	if err := s.consumer.Seek(ctx, whole); err != nil {
+		return 0, err
+	}
+	if whole < position || c.timeline != c.current {
+		s.Say("the database has failed over or was restored, so %s goes back to event %d, "+
+			"and repeats the effects that are missing", s.Consumer, whole+1)
+	}
+	return whole, nil
+}
+
 func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 	err = s.transact(ctx, readCommitted, func() (err error) {
 		c.lacksWitness, err = s.lacksWitness(ctx)
 		if err != nil || s.stored == nil {
 			return err
 		}
-		sql := forTable(readCheckpoint, s.stored)
-		row, err := FirstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
+		row, err := FirstRow(ctx, s.conn, s.read, s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
 		if err != nil {
 			return err
 		}
 		c.current = row[0]
 		c.timeline = row[1]
 		c.createdAt = row[3]
+		c.server = row[4]
 		c.exists = row[2] != ""
 		if c.exists {
 			c.position, err = strconv.ParseUint(row[2], 10, 64)
@@ -265,18 +316,11 @@ func (s *Sink) lacksWitness(ctx context.Context) (bool, error) {
 	if s.witness == nil {
 		return false, nil
 	}
-	// A missing table must not be an error, or an idle worker would create it during a migration.
-	if table, err := FirstRow(ctx, s.conn, "SELECT to_regclass($1)", s.table.Sanitize()); err != nil || table[0] == "" {
-		return true, err
-	}
-	tags, err := s.run(ctx, s.find, *s.witness)
-	if err != nil {
-		return false, err
-	}
-	return tags[0].RowsAffected() == 0, nil
+	i, err := s.indexOfMissing(ctx, *s.witness)
+	return i >= 0, err
 }
 
-func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline string) error {
+func (s *Sink) writeCheckpoint(ctx context.Context, c checkpoint, position uint64) error {
 	return s.transact(ctx, readCommitted, func() error {
 		if s.server != s.checked {
 			return ErrMoved
@@ -286,8 +330,13 @@ func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline st
 			return err
 		}
 		sql := forTable(writeCheckpoint, s.stored)
+		if c.server != s.server {
+			if _, err := FirstRow(ctx, s.conn, sql, s.Consumer+serverSuffix, s.consumer.Origin(), "0", s.server); err != nil {
+				return err
+			}
+		}
 		after := strconv.FormatUint(position, 10)
-		row, err := FirstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), after, timeline)
+		row, err := FirstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), after, c.current)
 		if row != nil {
 			s.createdAt = row[0]
 		}

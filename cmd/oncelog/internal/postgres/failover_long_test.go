@@ -5,6 +5,8 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,6 +94,17 @@ func TestStartDuringAFailover(t *testing.T) {
 type cursor struct {
 	position uint64
 	seeks    []uint64
+	dead     []uint64
+}
+
+func (c *cursor) Handled(_ context.Context, after, through uint64) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		for id := after + 1; id <= through; id++ {
+			if !slices.Contains(c.dead, id) && !yield(payment(id, "ada", 1).Record, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (*cursor) Origin() string { return "log" }
@@ -188,7 +201,9 @@ func TestARestoredDatabase(t *testing.T) {
 	s.server.Kill()
 	s.server.Start()
 	require.NoError(t, sink.Checkpoint(t.Context()))
-	require.Empty(t, c.seeks)
+	require.Equal(t, []uint64{5}, c.seeks, "it only ends the claims")
+	c.seeks = nil
+	s.exec(`CREATE TABLE flushed ()`) // The commit of a checkpoint doesn't wait for the disk.
 
 	dump := s.server.Dump("--clean")
 	snapshot := s.server.Snapshot()
@@ -204,4 +219,61 @@ func TestARestoredDatabase(t *testing.T) {
 	snapshot.Pipe(dump, "psql", "-v", "ON_ERROR_STOP=1")
 	require.NoError(t, sink.Checkpoint(t.Context()))
 	require.Equal(t, []uint64{5, 5}, c.seeks)
+}
+
+// A database that came from a dump is restored on a new server, so its table has the same OID and timeline as before.
+func TestADumpOnANewServerLosesNoEffect(t *testing.T) {
+	t.Parallel()
+	restored := func(dump []byte) *postgrestest.Server {
+		server := postgrestest.New(t)
+		server.Pipe(dump, "psql", "-v", "ON_ERROR_STOP=1")
+		return server
+	}
+	s, c := newShop(t), new(cursor)
+	s.follow(c, Options{SQL: pay})
+	first := restored(s.server.Dump())
+	sink := s.follow(c, Options{URL: first.URL("postgres"), SQL: pay})
+	s.waits(sink, ErrMoved.Error(), payment(1, "ada", 1))
+	s.catchUp(sink, c, 60)
+	second := restored(first.Dump())
+	s.catchUp(sink, c, 80)
+
+	sink = s.follow(c, Options{URL: second.URL("postgres"), SQL: pay})
+	const timeline = `SELECT timeline FROM oncelog_checkpoints WHERE position > 0`
+	require.Equal(t, first.Query(timeline), second.Query(timeline), "only the server's start tells them apart")
+	require.EqualValues(t, 60, c.position)
+	s.waits(sink, ErrMoved.Error(), payment(61, "ada", 1))
+	s.catchUp(sink, c, 80)
+	require.Equal(t, "80", second.Query(`SELECT cents FROM account`))
+}
+
+func TestARestartOnlyGoesBackForAMissingEffect(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	c := &cursor{dead: []uint64{2, 400}}
+	sink := s.follow(c, Options{SQL: pay})
+	var events []oncelog.Delivery
+	for r := range c.Handled(t.Context(), 0, 600) {
+		events = append(events, oncelog.Delivery{Record: r})
+	}
+	s.write(sink, events...)
+	for _, want := range []uint64{600, 499} {
+		c.position = 600
+		s.server.Query(`UPDATE oncelog_checkpoints SET position = 0`)
+		s.server.Restart()
+		s.follow(c, Options{SQL: pay})
+		require.Equal(t, want, c.position)
+		s.server.Query(`DELETE FROM oncelog_effects WHERE event_id = '` + payment(500, "ada", 1).EventID + `'`)
+	}
+}
+
+// Aurora lacks the function that tells the timeline.
+func TestAServerWithoutATimelineHasCheckpoints(t *testing.T) {
+	t.Parallel()
+	s, c := newShop(t), new(cursor)
+	s.follow(c, Options{SQL: pay})
+	s.exec(`REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC; GRANT ALL ON ALL TABLES IN SCHEMA public TO locked`)
+	s.exec(`DELETE FROM oncelog_checkpoints`)
+	s.catchUp(s.follow(c, Options{URL: s.server.URL("locked:secret"), SQL: pay}), c, 5)
+	require.Equal(t, "5", s.server.Query(`SELECT max(position) FROM oncelog_checkpoints`))
 }

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/shellwords"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const (
@@ -89,7 +92,34 @@ func (f followedConsumer) Position(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errNoPosition, err)
 	}
+	if state.Blocked == oncelog.BlockedByRetention { // A seek could accept the gap, which only a person may do.
+		return 0, errNoPosition
+	}
 	return state.Done, nil
+}
+
+func (f followedConsumer) Handled(ctx context.Context, after, through uint64) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		isDead := make(map[uint64]bool)
+		for letter, err := range f.log.DeadLetters(ctx, f.consumer.Name) {
+			if err != nil {
+				yield(oncelog.Record{}, err)
+				return
+			}
+			isDead[letter.ID] = true
+		}
+		c := f.consumer
+		q := oncelog.Query{Allowed: c.Topics, Source: c.Source, Where: query.Literal(c.Where), After: after, Before: through + 1}
+		for hasGap := true; hasGap; q.Whole = oncelog.Newest {
+			hasGap = false
+			for r, err := range f.log.Events(ctx, q, oncelog.Linearizable) {
+				hasGap = errors.Is(err, oncelog.ErrTrimmed)
+				if !isDead[r.ID] && !yield(r, err) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (f followedConsumer) Seek(ctx context.Context, after uint64) error {

@@ -203,7 +203,6 @@ func TestARestoredDatabase(t *testing.T) {
 	require.NoError(t, sink.Checkpoint(t.Context()))
 	require.Equal(t, []uint64{5}, c.seeks, "it only ends the claims")
 	c.seeks = nil
-	s.exec(`CREATE TABLE flushed ()`) // The commit of a checkpoint doesn't wait for the disk.
 
 	dump := s.server.Dump("--clean")
 	snapshot := s.server.Snapshot()

@@ -19,9 +19,9 @@ type column struct {
 	filled, numbers, spaced int
 	// misread and padded are the first such cells that haven't been judged, or nil.
 	misread, padded *oddCell
-	// isMisread is set once a cell was, and mark reads that cell.
-	isMisread bool
-	mark      DecimalMark
+	// isMisread is set once a cell is misread, and mark reads that cell. isDoubted is set once that has caused a doubt.
+	isMisread, isDoubted bool
+	mark                 DecimalMark
 	// currency is the column's first currency sign.
 	currency string
 	// unfit has the decimal marks that can't read one of the cells.
@@ -39,7 +39,7 @@ func (c *column) isNumeric() bool { return 2*c.numbers > c.filled }
 
 // noteCells looks for odd cells. It only gets valid rows, because the others aren't stored.
 func (t *table) noteCells(r row) {
-	// The first pass has judged all cells. The second only needs them to tell which of the Numbers are ambiguous.
+	// The first pass has judged all cells. The second only needs them to find the ambiguous Numbers.
 	if t.dates.options.isChecked && (len(t.Numbers) == 0 || t.Decimal != 0) {
 		return
 	}
@@ -82,6 +82,7 @@ func (t *table) judgeCells() {
 		if m := c.misread; m != nil {
 			report := t.findings.warn
 			if c.isNumeric() {
+				c.isDoubted = true
 				report = t.findings.addDoubt
 			}
 			report("numbers in "+c.name, "line %d: %s %.40q %s; %s", m.line, c.name, m.text, m.problem, numberRemedy{t, c, m.text})
@@ -149,6 +150,10 @@ func (c *column) noteFit(cell string) {
 // noteNumber counts a cell that a person would read as a number, and notes if totals would skip or misread it.
 func (t *table) noteNumber(c *column, cell string, pointMayGroup bool) {
 	if !mayBeNumber(cell) {
+		return
+	}
+	if c.isDoubted { // There is nothing more to learn, and the patterns take long.
+		c.numbers++
 		return
 	}
 	problem, mark := misreading(cell, pointMayGroup)

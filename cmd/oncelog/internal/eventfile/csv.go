@@ -211,7 +211,7 @@ func (c *csvReader) read() (Batch, error) {
 	}
 }
 
-// joinsRows reports whether the current row has several lines, each with as many tabs as the header. Many programs
+// joinsRows reports whether the current row has several lines, each with the header's number of tabs. Many programs
 // write tabs without quoting, so that "red in one row and 27" in a later one only look like a quoted cell.
 func (c *csvReader) joinsRows() bool {
 	if c.rows.separator != "\t" || len(c.rows.endings) == 1 {

@@ -252,6 +252,10 @@ type MeterQuery struct {
 	Also bool
 	// Usage sets [Allowance.Usage]. Where must name one group of a balance that has statements.
 	Usage bool
+	// Partial accepts windows that lack events which retention had removed before the meter could count them. Without it, a
+	// read with At, or with both Since and Until, is an [ErrTrimmed] if it selects such a window. Any other read begins after
+	// those windows, with a [WarnRemoved].
+	Partial bool
 }
 
 // Regroups reports whether the query chooses its own groups, instead of reading those of the meter.

@@ -110,7 +110,8 @@ func (p TopicPatterns) includes(other string) bool {
 
 // Query selects stored events. The zero Query selects all events, sorted by position.
 type Query struct {
-	// Topics selects the events of these topics. If it's empty, events of all topics are selected.
+	// Topics selects the events of these topics. Nil selects all topics, and any other empty list selects nothing.
+	// A list that is built with append stays nil if nothing is added, so start with []string{} if it may end up empty.
 	Topics []string
 	// Allowed selects topics by patterns, including topics created later. Nil selects all topics.
 	// An event must match both Topics and Allowed.
@@ -158,6 +159,11 @@ type Query struct {
 
 // IsFiltered reports whether q has conditions or searches, which look into each event.
 func (q *Query) IsFiltered() bool { return len(q.Where)+len(q.Search) > 0 }
+
+// HasNoTopics reports whether Topics or Allowed is an empty list that isn't nil, so that q selects nothing.
+func (q *Query) HasNoTopics() bool {
+	return q.Topics != nil && len(q.Topics) == 0 || q.Allowed != nil && len(q.Allowed) == 0
+}
 
 // IsPeriod reports whether q has both Since and Until.
 func (q *Query) IsPeriod() bool { return !q.Since.IsZero() && !q.Until.IsZero() }

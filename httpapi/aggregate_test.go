@@ -184,7 +184,7 @@ func TestTotalsAreLimitedToTheTokensTopics(t *testing.T) {
 		return totalsIn(t, text)
 	}
 	for target, want := range map[string]string{
-		"/aggregate?by=topic": `[{"by":{"topic":"order"},"count":2}]`, "/aggregate?topic=login": `[{"count":0}]`, "/aggregate?topics=l*": `[{"count":0}]`,
+		"/aggregate?by=topic": `[{"by":{"topic":"order"},"count":2}]`, "/aggregate?topics=l*": `[{"count":0}]`,
 	} {
 		rows, permalink := get(target, narrow)
 		require.Equal(t, want, rows, target)

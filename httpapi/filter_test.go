@@ -117,6 +117,10 @@ func TestPagesOfATokenAgainstAFilter(t *testing.T) {
 			topics := rapid.SliceOfN(topic, 0, 2).Draw(t, "topics")
 			asked := rapid.SliceOfN(pattern, 0, 2).Draw(t, "asked")
 			query := url.Values{"order": {order}, "topic": topics, "topics": asked, "limit": {fmt.Sprint(rapid.IntRange(1, 9).Draw(t, "limit"))}}
+			if namesOtherTopic(patterns, topics, asked) {
+				require.Equal(t, http.StatusForbidden, get("/events?"+query.Encode()).Code)
+				continue
+			}
 			want, got := log.allowedIDs(patterns, query), []uint64{}
 			for pages, next := 0, "/events?"+query.Encode(); next != ""; pages++ {
 				if order == "id" {
@@ -142,4 +146,16 @@ func TestPagesOfATokenAgainstAFilter(t *testing.T) {
 			}
 		}
 	})
+}
+
+// namesOtherTopic reports whether the parameters topic and topics select a topic by its whole name, which a token lacks.
+func namesOtherTopic(token oncelog.TopicPatterns, topics []string, asked oncelog.TopicPatterns) bool {
+	for _, name := range []string{"a", "ab", "b", "b.x", "b.y", "c", "none"} {
+		isNamed := slices.Contains(topics, name) || slices.Contains(asked, name)
+		isSelected := (len(topics) == 0 || slices.Contains(topics, name)) && (len(asked) == 0 || asked.Match(name))
+		if isNamed && isSelected && !token.Match(name) {
+			return true
+		}
+	}
+	return false
 }

@@ -9,9 +9,12 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// checkFilters returns an error unless the request may have the conditions and searches of q, and
+// checkFilters returns an error unless the request may have the topics, conditions and searches of q, and
 // they are valid.
 func (s *Server) checkFilters(r *http.Request, q *oncelog.Query) error {
+	if err := checkNamedTopics(r.Context(), q); err != nil {
+		return err
+	}
 	if !q.IsFiltered() {
 		return nil
 	}

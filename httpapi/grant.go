@@ -62,6 +62,33 @@ func (l grantedLog) Events(
 	return l.Log.Events(ctx, q, c)
 }
 
+// CheckRemoved implements [Reader].
+func (l grantedLog) CheckRemoved(ctx context.Context, q oncelog.Query) error {
+	limitToGrant(ctx, &q)
+	return l.Log.CheckRemoved(ctx, q)
+}
+
+// checkNamedTopics returns an error if q names a topic that the grant in ctx doesn't allow, because the result would silently
+// lack that topic. A prefix only asks for what the sender may see.
+func checkNamedTopics(ctx context.Context, q *oncelog.Query) error {
+	g := grantOf(ctx)
+	if g == nil {
+		return nil
+	}
+	named := q.Topics
+	if len(named) == 0 {
+		named = slices.DeleteFunc(slices.Clone(q.Allowed), func(pattern string) bool { return strings.HasSuffix(pattern, "*") })
+	}
+	for _, topic := range named {
+		isSelected := q.Allowed == nil || q.Allowed.Match(topic)
+		if isSelected && !g.MayUse(topic) {
+			return newProblem(http.StatusForbidden, codeForbidden,
+				"the token %q may not read the topic %q; leave that topic out, or use a token that has it", g.Name, topic)
+		}
+	}
+	return nil
+}
+
 // limitToGrant makes q select only topics that the grant in ctx allows.
 func limitToGrant(ctx context.Context, q *oncelog.Query) {
 	g := grantOf(ctx)

@@ -63,6 +63,9 @@ type Reader interface {
 	// is valid until the next one is yielded. If a query with conditions or searches reaches its
 	// deadline, the error is an [*oncelog.UnfinishedError].
 	Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error]
+	// CheckRemoved returns an [oncelog.ErrTrimmed] if retention has removed events that were probably in q's time range.
+	// It doesn't wait for a quorum.
+	CheckRemoved(ctx context.Context, q oncelog.Query) error
 	// Await waits until q may select an event with an id above after, or until ctx ends, which
 	// isn't an error. It then returns the id of the newest event. A stale read returns all events
 	// up to that id. An error means that this node may no longer receive new events.

@@ -20,7 +20,7 @@ func explainMeterParameters(r *http.Request, err error) error {
 		}
 	}
 	return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, by, distinct, also, "+
-		"usage, top, format and consistency; try /aggregate", err)
+		"usage, top, partial, format and consistency; try /aggregate", err)
 }
 
 // meterTotals handles GET /meters/{name}/totals.
@@ -29,7 +29,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "by", "distinct",
-		"also", "usage", "top", "format", "consistency")
+		"also", "usage", "top", "partial", "format", "consistency")
 	if err != nil {
 		return explainMeterParameters(r, err)
 	}
@@ -113,6 +113,7 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	err = cmp.Or(
 		query.CheckLastDay(q.Since, q.Until, until, zone, p.now), p.time("at", zone, p.now, &q.At), p.window(&q.Window),
 		p.flag("empty", &q.Empty), p.flag("held", &q.Held), p.flag("also", &q.Also), p.flag("usage", &q.Usage), p.flag("grouped", &grouped),
+		p.flag("partial", &q.Partial),
 	)
 	if err != nil {
 		return q, err

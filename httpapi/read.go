@@ -82,6 +82,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 		defer s.timeQuery(r)()
 	}
 	review := s.reviewerFor(w, r, q)
+	needsWholePeriod := wait == 0 && p.beginsPeriod(&q)
 	if wait > 0 {
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)
 	} else {
@@ -97,6 +98,12 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header()["Vary"] = varyAccept
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
+		// Each attempt accepts more removals, so each needs the check.
+		if needsWholePeriod {
+			if err := s.log.CheckRemoved(r.Context(), q); err != nil {
+				return false, err
+			}
+		}
 		sc := s.getScratch()
 		defer s.putScratch(sc)
 		headOnly := r.Method == http.MethodHead
@@ -115,6 +122,13 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 		delete(w.Header(), "Link") // it would lead past events that were not sent
 	}
 	return err
+}
+
+// beginsPeriod reports whether a request begins the list of a period, and hasn't accepted any removals.
+func (p params) beginsPeriod(q *oncelog.Query) bool {
+	// In the order of ids, a read continues with after, which sets Whole.
+	continues := p.values.Has("cursor") || q.Order == oncelog.ByIDDescending && p.values.Has("before") && p.values.Has("log")
+	return q.IsPeriod() && q.Whole == 0 && !continues
 }
 
 // startAtNewest replaces after=last with the position of the newest event, and reports whether it

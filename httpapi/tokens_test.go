@@ -258,7 +258,7 @@ func TestTokenReadsItsTopics(t *testing.T) {
 		path = nextPage(res.Header)
 	}
 	require.Equal(t, []int{1, 3, 5, 7, 9}, ids)
-	_, text := s.do("GET", "/events?topic=login", token, "")
+	_, text := s.do("GET", "/events?topics=log*", token, "")
 	require.Equal(t, "[]", text)
 	status, _ := s.do("GET", "/events/1", token, "")
 	require.Equal(t, 200, status)
@@ -272,6 +272,44 @@ func TestTokenReadsItsTopics(t *testing.T) {
 	// A cursor after the last event of the token's own topics isn't ahead of the log.
 	status, _ = s.do("GET", "/events?after=10&wait=1", token, "")
 	require.Equal(t, 200, status)
+}
+
+// Otherwise, a sum of usage and refunds would silently lack the refunds.
+func TestAReadMustNotNameATopicThatItsTokenLacks(t *testing.T) {
+	t.Parallel()
+	s := newTokenServer(t, usageLog())
+	_, token := s.create(`{"name":"billing","can":["read"],"topics":["order"]}`)
+	for selection, want := range map[string]int{
+		"topic=order&topic=login": 403, "topic=never": 403, "topics=ord*&topics=login": 403,
+		"topic=order": 200, "topics=ord*&topics=log*": 200, "": 200,
+		// These requests don't select the other topic anyway.
+		"topic=order&topic=login&topics=ord*": 200, "topic=order&topics=order&topics=login": 200,
+	} {
+		for _, path := range []string{"/events?", "/aggregate?"} {
+			status, text := s.do("GET", path+selection, token, "")
+			require.Equal(t, want, status, "%s%s: %s", path, selection, text)
+		}
+	}
+}
+
+// lostLogins is a log whose topic login has lost events at all times.
+type lostLogins struct{ *fakeLog }
+
+func (lostLogins) CheckRemoved(_ context.Context, q oncelog.Query) error {
+	if q.Allowed == nil || q.Allowed.Match("login") {
+		return oncelog.ErrTrimmed
+	}
+	return nil
+}
+
+func TestOnlyATokensOwnTopicsFailItsPeriod(t *testing.T) {
+	t.Parallel()
+	s := newTokenServer(t, lostLogins{new(fakeLog).fill(10, "{}")})
+	_, narrow := s.create(`{"name":"billing","can":["read"],"topics":["order"]}`)
+	for token, want := range map[string]int{narrow: 200, rootToken: 410} {
+		status, text := s.do("GET", "/events?since=2026-01-01&until=2026-02-01", token, "")
+		require.Equal(t, want, status, text)
+	}
 }
 
 func TestTokenPublishesToItsTopics(t *testing.T) {

@@ -146,6 +146,11 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	return s.enqueue(events)
 }
 
+// CheckRemoved implements [httpapi.Reader].
+func (s service) CheckRemoved(_ context.Context, q oncelog.Query) error {
+	return s.aggregations.CheckRemoved(q)
+}
+
 // Scan implements [httpapi.Reader].
 func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
 	return s.aggregations.Run(ctx, a, use)

@@ -47,12 +47,17 @@ func TestAMeterWarnsOfWindowsThatRetentionHadTouched(t *testing.T) {
 	create("later", `"window":"day"`)
 
 	check := func(c caller) {
-		for _, read := range []string{
-			"daily/totals", "daily/totals?at=2026-01-30", "daily/totals?since=2026-01-31", "daily/totals?at=2026-01-01&window=month",
-			"ever/totals", "later/totals?at=2026-02-01", "later/totals?at=2026-03-10",
-		} {
-			c.want("GET /meters/"+read, "", 200, `"warnings":[{"code":"removed"`)
+		for _, read := range []string{"daily/totals?", "daily/totals?since=2026-01-31&"} {
+			c.want("GET /meters/"+read, "", 200, `"warnings":[{"code":"removed","parameter":"since","value":"2026-02-01T00:00:00Z"`)
+			c.want("GET /meters/"+read+"partial=true", "", 200, `"warnings":[{"code":"removed","detail"`, "2026-01-31")
 		}
+		for _, read := range []string{
+			"daily/totals?at=2026-01-30", "daily/totals?at=2026-01-01&window=month", "later/totals?at=2026-02-01", "later/totals?at=2026-03-10",
+		} {
+			c.want("GET /meters/"+read, "", 410, `"code":"trimmed"`)
+			c.want("GET /meters/"+read+"&partial=true", "", 200, `"warnings":[{"code":"removed"`)
+		}
+		c.want("GET /meters/ever/totals", "", 200, `"warnings":[{"code":"removed"`)
 		for _, read := range []string{
 			"daily/totals?until=2026-01-30", "daily/totals?since=2026-02-01", "daily/totals?at=2026-02-01&window=month",
 			"daily/totals?at=2025-12-31&window=month", "tokens/totals", "wallet/totals", "old/totals", "later/totals?since=2026-03-11",

@@ -264,7 +264,7 @@ func TestAViewAndRetention(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n, log := embed(t, testNode(t, "alone"))
 		keepTwo := oncelog.RetentionRule{Topic: "order", MaxEvents: 2}
-		view, whole := client.NewView(log, oncelog.Query{}, addKey), client.NewView(log, oncelog.Query{Whole: 1}, addKey)
+		view, whole := client.NewView(log, oncelog.Query{Partial: true}, addKey), client.NewView(log, oncelog.Query{}, addKey)
 		publishNew(t, n, "a", "b", "c")
 		requireShows(t, view, "a", "b", "c")
 		requireShows(t, whole, "a", "b", "c")
@@ -272,8 +272,9 @@ func TestAViewAndRetention(t *testing.T) {
 		removeEvents(t, n, keepTwo)
 		requireShows(t, view, "a", "b", "c")
 		requireShows(t, whole, "a", "b", "c")
-		requireShows(t, client.NewView(log, oncelog.Query{}, addKey), "b", "c")
-		require.ErrorIs(t, client.NewView(log, oncelog.Query{Whole: 1}, addKey).Read(t.Context(), nil), oncelog.ErrTrimmed)
+		requireShows(t, client.NewView(log, oncelog.Query{Partial: true}, addKey), "b", "c")
+		requireShows(t, client.NewView(log, oncelog.Query{Whole: 2}, addKey), "b", "c")
+		require.ErrorIs(t, client.NewView(log, oncelog.Query{}, addKey).Read(t.Context(), nil), oncelog.ErrTrimmed)
 
 		// The view is one more place that has what retention has removed.
 		_, err := n.service().Erase(t.Context(), oncelog.Erasure{Expired: true}, "")
@@ -305,7 +306,7 @@ func TestRetentionCannotKeepAViewFromLoading(t *testing.T) {
 				publishNew(t, n, fmt.Sprint(trims))
 				removeEvents(t, n, keepOne)
 			}
-		}), oncelog.Query{Where: []string{"value"}}, addKey)
+		}), oncelog.Query{Where: []string{"value"}, Partial: true}, addKey)
 		require.NoError(t, view.Read(t.Context(), nil))
 		requireShows(t, view, "1")
 	})
@@ -361,7 +362,9 @@ func TestAViewWithATokenForOneTopic(t *testing.T) {
 	for _, view := range views {
 		requireShows(t, view, "b")
 	}
-	requireShows(t, client.NewView(limited, oncelog.Query{Topics: []string{"salary"}}, addKey))
+	requireShows(t, client.NewView(limited, oncelog.Query{Allowed: oncelog.TopicPatterns{"sal*"}}, addKey))
+	forbidden := client.NewView(limited, oncelog.Query{Topics: []string{"salary"}}, addKey)
+	require.ErrorContains(t, forbidden.Read(t.Context(), nil), "may not read")
 }
 
 func TestAViewOfALongLog(t *testing.T) {

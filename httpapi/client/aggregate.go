@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +20,8 @@ import (
 // client asks the next one.
 //
 // The error is an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups] if the result needs too
-// much memory, an [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], or that of any read.
+// much memory, an [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], an [oncelog.ErrTrimmed]
+// (see [oncelog.Query.Partial]), or that of any read.
 func (c *Client) Aggregate(
 	ctx context.Context, a oncelog.Aggregation, consistency oncelog.Consistency,
 ) (totals oncelog.Totals, err error) {
@@ -29,6 +32,24 @@ func (c *Client) Aggregate(
 	a = a.Unquoted()
 	return scan(ctx, c, path, consistency, func(body io.Reader) (oncelog.Totals, error) { return wire.ReadTotals(body, &a) })
 }
+
+// CheckRemoved returns an [*oncelog.TrimmedError] if retention has removed events that were probably in the time range of q, even
+// if that range has no start or no end. It only goes by q's topics, its conditions on topic, Since and Until, and scans nothing.
+func (c *Client) CheckRemoved(ctx context.Context, q oncelog.Query, consistency oncelog.Consistency) error {
+	// A node would search its events for the field of any other condition.
+	where := slices.DeleteFunc(slices.Clone(q.Where), func(condition string) bool { return !onTopic.MatchString(condition) })
+	// A node checks every total that has a start, even one that selects no position.
+	nothing := oncelog.Query{Topics: q.Topics, Allowed: q.Allowed, Where: where, Before: 1, Since: q.Since, Until: q.Until}
+	if q.Since.IsZero() {
+		nothing.Since = time.Date(oncelog.MinYear, time.January, 1, 0, 0, 0, 0, time.UTC)
+	}
+	_, err := c.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, consistency)
+	return err
+}
+
+// onTopic matches the conditions that compare the field topic. Parsing them would make every client include the time zones
+// that package query needs.
+var onTopic = regexp.MustCompile(`^ *"?topic"? *[=!<>~]`)
 
 // scan gets a result for which a node may take any time, as long as it passes the probes.
 func scan[T any](

@@ -147,8 +147,7 @@ func ExampleNewView() {
 	}
 	defer log.Close()
 
-	// With Whole, Read fails instead of showing a count that lacks votes removed by retention.
-	query := oncelog.Query{Topics: []string{"vote"}, Whole: 1}
+	query := oncelog.Query{Topics: []string{"vote"}}
 	votes := client.NewView(log, query, func(counts *map[string]int, r oncelog.Record) {
 		var vote struct{ Option string }
 		if json.Unmarshal(r.Payload, &vote) != nil {

@@ -134,12 +134,24 @@ func (c *Client) Meter(ctx context.Context, name string, consistency oncelog.Con
 // also take any time as long as the node stays responsive.
 // The rows only have the values of [oncelog.Meter.Also] if q.Also is set.
 // Skipped, Removed and Erased are those of the whole meter. The error is an [oncelog.ErrNotFound], an
-// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrExpired], an [oncelog.ErrTooManyGroups] or
-// that of any read.
+// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrExpired], an [oncelog.ErrTrimmed], an
+// [oncelog.ErrTooManyGroups] or that of any read.
 func (c *Client) MeterTotals(
 	ctx context.Context, name string, q oncelog.MeterQuery, consistency oncelog.Consistency,
 ) (oncelog.Totals, error) {
-	r, err := meterRequest(http.MethodGet, name, "/totals", wire.MeterParameters(&q, consistency))
+	totals, err := c.meterTotals(ctx, name, &q, consistency)
+	// Nodes of version 0.14.0 reject the parameter, and always return the rows that it asks for.
+	if q.Partial && errors.Is(err, errors.ErrUnsupported) {
+		q.Partial = false
+		return c.meterTotals(ctx, name, &q, consistency)
+	}
+	return totals, err
+}
+
+func (c *Client) meterTotals(
+	ctx context.Context, name string, q *oncelog.MeterQuery, consistency oncelog.Consistency,
+) (oncelog.Totals, error) {
+	r, err := meterRequest(http.MethodGet, name, "/totals", wire.MeterParameters(q, consistency))
 	if err != nil {
 		return oncelog.Totals{}, err
 	}

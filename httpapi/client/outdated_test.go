@@ -59,6 +59,27 @@ func TestANodeThatLacksAParameterOrAFieldIsOutdated(t *testing.T) {
 	})
 }
 
+func TestPartialWorksWithANodeThatLacksTheParameter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		old := newNode(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.URL.Query().Has("partial"):
+				fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: `unknown parameter "partial"`})(w, r)
+			case r.URL.Path == "/aggregate" && r.URL.Query().Get("whole") != "999999999999999":
+				fails(&oncelog.TrimmedError{From: 1, First: 7})(w, r)
+			default:
+				says(someTotals)(w, r)
+			}
+		})
+		c := newClient(t, []string{old.URL})
+		_, err := c.Aggregate(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Partial: true}}, oncelog.Linearizable)
+		require.NoError(t, err)
+		_, err = c.MeterTotals(t.Context(), "tokens", oncelog.MeterQuery{Partial: true}, oncelog.Linearizable)
+		require.NoError(t, err)
+	})
+}
+
 // Here, POST /erasures stands for a route of a later version.
 func TestANodeThatLacksARouteIsOutdated(t *testing.T) {
 	t.Parallel()

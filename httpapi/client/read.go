@@ -19,6 +19,7 @@ import (
 
 // Events returns the events that match a query. If the connection to a node breaks, the client
 // continues at the next node, without repeating or skipping an event. An error ends the sequence.
+// The list of a period fails if retention has removed some of its events; see [oncelog.Query.Partial].
 // After an [*oncelog.TrimmedError], query its Rest to get the remaining events.
 //
 // A query with Where or Search may take any time to find its next event, as long as the node stays
@@ -233,8 +234,7 @@ func (r *eventReader) limitSearch(ctx context.Context, call request) (context.Co
 
 // complete reports whether no more events can match the query.
 func (r *eventReader) complete() bool {
-	return r.limitReached || r.query.Allowed != nil && len(r.query.Allowed) == 0 ||
-		r.follows && r.query.Before > 0 && r.query.After+1 >= r.query.Before
+	return r.limitReached || r.query.HasNoTopics() || r.follows && r.query.Before > 0 && r.query.After+1 >= r.query.Before
 }
 
 // remember records what retention had already removed when the response began. Otherwise another

@@ -51,8 +51,8 @@ type View[S any] struct {
 // over with a new zero S after an erasure, a restore or a panic in apply, and if retention has removed events that
 // it hasn't read yet. So apply must change nothing but the state.
 //
-// A view starts with the events that retention has left. If the state needs all events, as a sum does, set q.Whole
-// to 1. Read then fails with an [oncelog.ErrTrimmed] instead of showing a state that lacks some.
+// Read fails with an [oncelog.ErrTrimmed] if the state would lack events that retention has removed. With q.Since, only
+// the events of that range count. If the state only needs the events that are left, set q.Partial.
 //
 // The view logs the node's warnings about q once, for example about a misspelled field, unless the context of Read
 // has [OnWarning].
@@ -168,11 +168,11 @@ var errNewEpoch = errors.New("the log has a new epoch")
 
 // catchUp brings the state up to date.
 func (v *View[S]) catchUp(ctx context.Context) (err error) {
-	// Retention can also overtake a new state. The limit is for a gap that stays, as with Whole.
+	// Retention can also overtake a new state. The limit is for a gap that stays.
 	const attempts = 3
 	for range attempts {
 		if v.state == nil {
-			v.state, v.rest, v.epoch = new(S), v.query, ""
+			v.startOver()
 		}
 		err = v.load(ctx)
 		isOutdated := errors.Is(err, errNewEpoch) || errors.Is(err, oncelog.ErrCursorAhead) || errors.Is(err, oncelog.ErrTrimmed)
@@ -184,13 +184,23 @@ func (v *View[S]) catchUp(ctx context.Context) (err error) {
 	return err
 }
 
+// startOver begins a new state. Nodes report each gap to the view, which then decides whether it matters.
+func (v *View[S]) startOver() {
+	v.state, v.rest, v.epoch = new(S), v.query, ""
+	v.rest.Partial = false
+	v.rest.Whole = max(v.query.Whole, 1)
+}
+
 // load applies the events that the state lacks.
 func (v *View[S]) load(ctx context.Context) error {
 	var g goal
 	for stride := uint64(minStride); ; {
 		begun := time.Now()
 		err := v.loadStride(ctx, &g, stride)
-		if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok && v.isBeforeItsStart() {
+		if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok {
+			if err := v.checkGap(ctx, trimmed, err); err != nil {
+				return err
+			}
 			v.rest.Whole = trimmed.First
 			continue
 		}
@@ -209,10 +219,23 @@ func (v *View[S]) load(ctx context.Context) error {
 	}
 }
 
-// isBeforeItsStart reports whether the view is still reading the old events of some topics, and hasn't reached those
-// that retention had left of another. If retention then removes more, that topic just starts later. Starting over
-// could repeat forever, because retention runs every few seconds.
-func (v *View[S]) isBeforeItsStart() bool { return v.query.Whole == 0 && v.rest.After+1 < v.rest.Whole }
+// checkGap returns nil if the view may continue after a gap. err is the error that has reported the gap.
+func (v *View[S]) checkGap(ctx context.Context, gap *oncelog.TrimmedError, err error) error {
+	switch {
+	case gap.First <= v.rest.Whole: // The same request would fail again.
+		return err
+	case v.query.Partial && v.isBeforeItsStart():
+		return nil
+	case v.query.Partial || v.query.Whole > 0 || v.query.Since.IsZero():
+		return err
+	}
+	return v.client.CheckRemoved(ctx, v.query, v.consistency)
+}
+
+// isBeforeItsStart reports whether the view has read nothing yet, or is still reading the old events of some topics, and
+// hasn't reached those that retention had left of another. If retention then removes more, that topic just starts later.
+// Starting over could repeat forever, because retention runs every few seconds.
+func (v *View[S]) isBeforeItsStart() bool { return v.rest.After == 0 || v.rest.After+1 < v.rest.Whole }
 
 const (
 	// A request only covers a stride of positions. Otherwise, calls with short deadlines would never get past a long

@@ -95,6 +95,7 @@ func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
 	p.set(q.Held, "held", "true")
 	p.set(q.Also, "also", "true")
 	p.set(q.Usage, "usage", "true")
+	p.set(q.Partial, "partial", "true")
 	p.set(q.Ungrouped, "grouped", "false")
 	p.set(c != oncelog.Linearizable, "consistency", c.String())
 	return url.Values(p)

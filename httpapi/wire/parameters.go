@@ -67,7 +67,7 @@ func AggregationParameters(a *oncelog.Aggregation, c oncelog.Consistency) url.Va
 	if a.Expect != nil {
 		p["expect"] = []string{numberText(*a.Expect)}
 	}
-	if a.Allowed != nil && len(a.Allowed) == 0 {
+	if a.HasNoTopics() {
 		// An empty list selects nothing, but can't be written in a URL. This pair has the same effect,
 		// because the topic doesn't match the pattern.
 		p["topic"], p["topics"] = []string{"none"}, []string{"nothing"}

@@ -71,7 +71,7 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 	if err != nil {
 		return err
 	}
-	err = l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+	err = scanKept(ctx, l, &a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		if a.Expect != nil && *a.Expect != t.Count {
 			return unexpectedCount(*a.Expect, &t)
 		}

@@ -19,6 +19,8 @@ type (
 	Error = eval.Error
 	// Filter selects events by conditions and searches.
 	Filter = eval.Filter
+	// LossError means that retention has removed events that were probably in a query's time range.
+	LossError = eval.LossError
 	// MeterPlan is a parsed meter.
 	MeterPlan = eval.MeterPlan
 	// Group contains the texts of a row's fields, in the form of a table's keys.

@@ -25,7 +25,7 @@ func NewMatcher(q oncelog.Query) (*Matcher, error) {
 // Match reports whether the query selects an event.
 func (m *Matcher) Match(r *oncelog.Record) bool {
 	switch q := &m.q; {
-	case len(q.Topics) > 0 && !slices.Contains(q.Topics, r.Topic),
+	case q.Topics != nil && !slices.Contains(q.Topics, r.Topic),
 		q.Allowed != nil && !q.Allowed.Match(r.Topic),
 		q.EventID != "" && r.EventID != q.EventID,
 		q.Source != "" && r.Source != q.Source,

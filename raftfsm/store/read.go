@@ -21,9 +21,6 @@ type ParallelScan = read.ParallelScan
 // ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
 type ScanWorker = read.ScanWorker
 
-// LossError means that retention has removed events that were probably in a query's time range.
-type LossError = read.LossError
-
 // Coverage reports how far the index's files have come.
 type Coverage = fieldindex.Coverage
 
@@ -77,7 +74,7 @@ func (s *Store) EventsAt(ctx context.Context, ids []uint64) iter.Seq2[oncelog.Re
 	return s.reads.EventsAt(ctx, ids)
 }
 
-// CheckRemoved returns a [*LossError] if retention has removed events that were probably in the time range of q. It goes
+// CheckRemoved returns an [*eval.LossError] if retention has removed events that were probably in the time range of q. It goes
 // by q's topics, event_id, After and conditions on topic, because nothing else is known about a removed event. It takes
 // no event to be dated after the arrival of its topic's last removed event, or after now.
 func (s *Store) CheckRemoved(q oncelog.Query, now time.Time) error {

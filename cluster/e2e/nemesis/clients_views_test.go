@@ -54,7 +54,7 @@ func (v *viewing) start(t *testing.T, c *cluster.Cluster) {
 	all, err := c.Client()
 	require.NoError(t, err)
 	t.Cleanup(all.Close)
-	plain := oncelog.Query{Topics: []string{viewedTopic, rig.SecretTopic, agingRule.Topic}}
+	plain := oncelog.Query{Topics: []string{viewedTopic, rig.SecretTopic, agingRule.Topic}, Partial: true}
 	filtered := oncelog.Query{Allowed: oncelog.TopicPatterns{"view*", rig.SecretTopic}, Where: []string{"!absent"}}
 	v.views = append(v.views, client.NewView(all, plain, v.apply), client.NewView(all, filtered, v.apply))
 	for _, n := range c.Nodes()[:min(2, len(c.Nodes()))] {

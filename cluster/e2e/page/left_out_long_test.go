@@ -31,6 +31,18 @@ func TestPageShowsWhatATotalLeavesOut(t *testing.T) {
 	page.Await(summary, `5.25 .*`)
 	page.Await(notes, "Retention has removed 1 event .*")
 
+	// A node would reject this period's list and chart, and leave out the window of a new meter.
+	page.Value(`location.hash = '#events?since=1h&until=2100-01-01&window=year&sum=price'`)
+	page.Await(summary, `10.5 .*`)
+	page.Await(browsertest.Text("#list-rows"), `(?s).*0\.50.*`)
+	_, err := n.Client().CreateMeter(t.Context(), oncelog.Meter{Name: "sales", Topics: []string{"order"}, Sum: "price", Window: "year"})
+	require.NoError(t, err)
+	_, err = n.Client().AwaitMeter(t.Context(), "sales", nil)
+	require.NoError(t, err)
+	page.Value(`location.hash = '#meters?name=sales'`)
+	page.Await(browsertest.Text("#meter-table"), `(?s).*10\.5.*`)
+	page.Await(browsertest.Text("#meter-notes"), `(?s).*retention had removed.*`)
+
 	page.Value(`location.hash = '#events?since=1h&sum=price&live=on'`)
 	page.Await(summary, `10.5 .*`)
 	publishPayloads(t, n, "order", `{"price":"12,50"}`, `{"price":1}`)

@@ -9,6 +9,10 @@ export class Problem extends Error {
   }
 }
 
+// whatIsLeft keeps a list or a scan from failing after retention, or from leaving out windows. The page shows a note instead.
+// It means the same as partial=true, which a node of version 0.14.0 behind the same proxy would reject.
+export const whatIsLeft = { whole: Number.MAX_SAFE_INTEGER };
+
 // toQuery encodes parameters. It repeats the name for each element of an array, and leaves out empty
 // values.
 export function toQuery(params) {
@@ -26,6 +30,8 @@ export async function request(path, params = {}, options = {}) {
   if (response.ok) return response;
   if (response.status === 401) dispatchEvent(new Event('unauthenticated'));
   const problem = await response.json().catch(() => ({})); // A proxy's errors aren't JSON.
+  // A meter of version 0.14.0 rejects the parameter, and always returns the rows that it asks for.
+  if (params.partial && problem.detail?.startsWith('unknown parameter "partial"')) return request(path, { ...params, partial: '' }, options);
   throw new Problem(response.status, problem.detail ?? `The response has the status ${response.status}.`, problem.outcome);
 }
 
@@ -43,7 +49,7 @@ export function nextOf(response, name) {
 // "before" for the next page. The events have only the beginning of their payloads, which can have
 // 1 MiB each.
 export async function previews(params, signal) {
-  const response = await request('events', { order: '-id', ...params }, { signal, headers: { Accept: 'application/x-ndjson' } });
+  const response = await request('events', { order: '-id', ...whatIsLeft, ...params }, { signal, headers: { Accept: 'application/x-ndjson' } });
   const lines = (await response.text()).split('\n').filter((line) => line.trim());
   return { events: lines.map((line) => JSON.parse(line)), before: nextOf(response, 'before') };
 }

@@ -16,7 +16,11 @@ export const shellLine = (words) => words.map(quote).join(' ');
 export function command(name, flags = {}) {
   const node = new URL('.', location).href.slice(0, -1);
   const all = { ...flags, targets: defaultTargets.includes(node) ? '' : node };
-  const words = Object.entries(all).flatMap(([flag, values]) => [values].flat().filter(Boolean).flatMap((value) =>
-    [`--${flag}`, lists.includes(flag) && /,|^["\s]|\s$/.test(value) ? `"${value.replaceAll('"', '""')}"` : String(value)]));
+  const words = Object.entries(all).flatMap(([flag, values]) => [values].flat().filter(Boolean).flatMap((value) => wordsOf(flag, value)));
   return shellLine(['oncelog', ...name.split(' '), ...words]);
+}
+
+function wordsOf(flag, value) {
+  if (value === true) return [`--${flag}`];
+  return [`--${flag}`, lists.includes(flag) && /,|^["\s]|\s$/.test(value) ? `"${value.replaceAll('"', '""')}"` : String(value)];
 }

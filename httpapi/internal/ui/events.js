@@ -2,7 +2,7 @@
 // it asks only for the events that came later, and only if it's live.
 
 import { complete, go, here, linkTo, linkToEvent } from './address.js';
-import { get, Latest, pause, Problem, toQuery } from './api.js';
+import { get, Latest, pause, Problem, toQuery, whatIsLeft } from './api.js';
 import { Chart } from './chart.js';
 import { command } from './commands.js';
 import { explain, onRerun, showControls, showWindow, suggestFields } from './controls.js';
@@ -13,7 +13,7 @@ import { calendar, several, whole } from './format.js';
 import { EventList } from './list.js';
 import { offerMeter } from './offer.js';
 import { allTime, openingSince } from './opening.js';
-import { measureOf, pin, selectionOf, whatIsLeft } from './query.js';
+import { measureOf, pin, selectionOf } from './query.js';
 import { may } from './session.js';
 import { defaultTop, moreGroups, rankingNote, showTable } from './table.js';
 import { Totals } from './totals.js';
@@ -271,12 +271,12 @@ function narrow({ bounds: bar }) {
 onRerun(ask);
 $('live').addEventListener('change', (e) => go({ live: e.target.checked ? 'on' : '' }));
 
-$('copy-events').addEventListener('click', (e) => copy(e.target, command('events', selectionOf(here()))));
+$('copy-events').addEventListener('click', (e) => copy(e.target, command('events', { ...selectionOf(here()), partial: drawn?.removed > 0 })));
 
 $('copy-totals').addEventListener('click', (e) => {
-  const { measure, by, window, leniency } = drawn;
+  const { measure, by, window, leniency, removed } = drawn;
   const flag = leniency.skip_invalid ? ' --skip-invalid' : '';
-  copy(e.target, command('aggregate', { ...selectionOf(here()), ...measure.params, by, window }) + flag);
+  copy(e.target, command('aggregate', { ...selectionOf(here()), ...measure.params, by, window, partial: removed > 0 }) + flag);
 });
 
 $('make-meter').addEventListener('click', (e) => offerMeter(e.target, drawn));
@@ -286,5 +286,5 @@ $('download').addEventListener('click', ({ target }) => {
 });
 
 $('download-events').addEventListener('click', () => {
-  download('events.json', `events${toQuery(answer?.selection ?? listed)}`);
+  download('events.json', `events${toQuery({ ...answer?.selection ?? listed, ...whatIsLeft })}`);
 });

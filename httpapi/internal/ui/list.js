@@ -64,8 +64,7 @@ export class EventList {
   // addNewer puts the events between two positions on top.
   addNewer(after, before) {
     return this.#inTurn(async () => {
-      // With whole, it's no error if retention has been faster than the page.
-      const page = await this.#load({ after, before, whole: before });
+      const page = await this.#load({ after, before });
       // If more than a page has arrived, adding it would leave a gap above the older rows.
       if (page.before || !this.#hasRows) {
         this.#before = page.before;

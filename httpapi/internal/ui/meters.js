@@ -87,7 +87,7 @@ async function refresh(signal) {
   if (described !== questionOf(state)) showControls(meter, state);
   const regrouping = regroupingOf(meter, state);
   const { by = meter.by, window = meter.window, distinct } = regrouping;
-  const params = { ...selectionOf({ ...meter, window }, state), ...regrouping, also: meter.also && true };
+  const params = { ...selectionOf({ ...meter, window }, state), ...regrouping, also: meter.also && true, ...leniencyFor(meter) };
   const top = Number(state.top ?? defaultTop);
   if (state.debtors && params.where.length < meter.by?.length) return showDebtors(meter, params.where, state.debtors, top, signal);
   if (state.statement && params.where.length < meter.by?.length) return showStatement(meter, params.where, state.statement, top, signal);
@@ -105,6 +105,9 @@ async function refresh(signal) {
   else drawTotals(meter, totals);
   await showPast(meter, largest.rows[0], params.where, state, signal);
 }
+
+// leniencyFor keeps the windows that lack removed events. The page shows a note instead.
+const leniencyFor = ({ window, removed }) => window && removed > 0 ? { partial: true } : {};
 
 // alsoOf returns the measures of a meter's further functions.
 const alsoOf = ({ also = {} }) =>

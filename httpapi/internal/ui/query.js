@@ -5,9 +5,6 @@ import { get } from './api.js';
 export const percentiles = ['p50', 'p90', 'p95', 'p99'];
 export const functions = ['sum', 'avg', 'min', 'max', ...percentiles, 'distinct', 'last'];
 
-// whatIsLeft keeps a total from failing after retention. The page shows a note instead.
-export const whatIsLeft = { whole: Number.MAX_SAFE_INTEGER };
-
 // selectionOf returns the parameters that select events.
 export function selectionOf({ topic, where, search, since, until, zone }) {
   return { [topic?.endsWith('*') ? 'topics' : 'topic']: topic, where, search, since, until, zone };

@@ -65,8 +65,7 @@ async function load(after) {
   const query = { topic: topic.value, event_id: find.value.trim(), after, before: upTo.newest + 1 };
   busy = true;
   await loading.run(async (signal) => {
-    // With whole, it's no error if retention has been faster than the page.
-    const page = await previews({ ...query, whole: query.before, limit: rows, preview: previewBytes, consistency: 'stale' }, signal);
+    const page = await previews({ ...query, limit: rows, preview: previewBytes, consistency: 'stale' }, signal);
     events = [...page.events, ...after ? events : []].slice(0, rows);
     [shown, busy] = [upTo, false];
     update(list, events.map(row), !events.length && h('li', { class: 'none' }, whyEmpty(query)));

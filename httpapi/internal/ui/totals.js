@@ -1,9 +1,8 @@
 // The numbers of a chart and of its table. Each of them is an exact text.
 
-import { get } from './api.js';
+import { get, whatIsLeft } from './api.js';
 import { add, isDecimal, subtract, withCommas } from './decimal.js';
 import { shorten } from './format.js';
-import { whatIsLeft } from './query.js';
 
 // Series has the values of one group: one for each window, by the window's start, and one for all
 // windows together. texts has the group's text in each field to group by, or null if its events lack the
@@ -44,7 +43,7 @@ export class Totals {
   // Counts and sums can be added up. A mean, a percentile or a number of distinct values can't.
   get isAdditive() { return ['count', 'sum'].includes(this.measure.kind); }
 
-  get params() { return { ...this.selection, ...this.measure.params, by: this.by, window: this.window, ...this.leniency }; }
+  get params() { return { ...this.selection, ...this.measure.params, by: this.by, window: this.window, ...whatIsLeft, ...this.leniency }; }
 
   get series() { return [...this.groups.values(), this.rest].filter(Boolean); }
 
@@ -107,7 +106,7 @@ export class Totals {
       this.#addRows(rows);
       if (otherGroups) this.#setRest(await this.scan({ by: '' }, signal));
     } else if (count) {
-      const overall = await this.scan({ top, window: '', ...whatIsLeft }, signal);
+      const overall = await this.scan({ top, window: '' }, signal);
       overall.rows.forEach((row) => this.#groupOf(row).total = this.#valueOf(row));
       rows.forEach((row) => this.#groupOf(row).values.set(row.window, this.#valueOf(row)));
     }

@@ -116,7 +116,7 @@ class AsyncClient:
 
     async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         path = f"/meters/{quote(name, safe='')}/totals"
-        return await _queries.totals(self._nodes, path, {"where": conditions(where), **parameters})
+        return await _queries.meter_totals(self._nodes, path, {"where": conditions(where), **parameters})
 
     async def meter_statement(
         self, name: str, *, where: Where | None = None, **parameters: Unpack[StatementQuery],
@@ -148,7 +148,7 @@ class AsyncClient:
         self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],
     ) -> Totals:
         selection = {**select(topics), "where": conditions(where)}
-        return await _queries.totals(self._nodes, "/aggregate", {**selection, **parameters})
+        return await _queries.aggregate(self._nodes, {**selection, **parameters})
 
     async def events(
         self, *, topics: Names | None = None, after: int | str | None = None, follow: bool = False,

@@ -87,11 +87,12 @@ class Expired(Invalid):
 
 
 class Trimmed(Invalid):
-    """Retention has removed events that the call needs. To continue without them, pass `first_id` as `whole`."""
+    """Retention has removed events that the call needs. To accept what is left, pass `partial=True`."""
 
     @property
     def first_id(self) -> int:
-        return int(self.problem["first_id"])
+        """The position from which no event is missing, for `whole`. It's 0 for a meter or a permalink."""
+        return int(self.problem.get("first_id", 0))
 
 
 class Unauthorized(Error):

@@ -19,6 +19,7 @@ from ._queue import Call
 from ._types import Names, Row, Where
 
 _PAGE_EVENTS = 200
+_WHOLE_OF_PARTIAL = 999_999_999_999_999  # A cursor has no room for more digits.
 _WAIT = 1  # seconds. While a node waits for events, it looks like a frozen one.
 # A name such as "Accepted?" needs quotes. Others get none, so that a node notices misspellings, and looks into lists.
 _LIKE_AN_OPERATOR = re.compile(r'[=!<>~" ]|^[^\[]*[:^*$@?]$')
@@ -53,8 +54,23 @@ def get(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Call:
     return Call(nodes, "GET", f"{path}?{_query(parameters)}")
 
 
-async def totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Totals:
-    return await get(nodes, path, parameters).run(_read_totals)
+async def aggregate(nodes: Nodes, parameters: Mapping[str, Any]) -> Totals:
+    return await get(nodes, "/aggregate", _partial_as_whole(parameters)).run(_read_totals)
+
+
+async def meter_totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Totals:
+    try:
+        return await get(nodes, path, parameters).run(_read_totals)
+    except Invalid as error:
+        if 'unknown parameter "partial"' not in str(error):
+            raise
+    # A node of version 0.14.0 rejects the parameter, and always returns the rows that it asks for.
+    return await get(nodes, path, {**parameters, "partial": None}).run(_read_totals)
+
+
+def _partial_as_whole(parameters: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Nodes of version 0.14.0 reject partial. For lists and scans, a whole that no log reaches means the same."""
+    return {**parameters, "partial": None, "whole": _WHOLE_OF_PARTIAL} if parameters.get("partial") else parameters
 
 
 def _read_totals(response: httpx.Response) -> Totals:
@@ -83,7 +99,11 @@ class Pages:
         self._nodes, self._follow = nodes, follow
         self._left = math.inf if limit is None else limit
         size = min(self._left, _PAGE_EVENTS)
-        self._query = _query({**select(topics), "where": conditions(where), **parameters, "limit": size})
+        selection = {**select(topics), "where": conditions(where)}
+        self._query = _query({**selection, **_partial_as_whole(parameters), "limit": size})
+        # Without wait, a node would take this for the list of a period, which must be complete.
+        if follow and parameters.get("until") is not None and parameters.get("after") is None:
+            self._query += f"&wait={_WAIT}"
         self.more = limit != 0
 
     async def next(self) -> list[Event]:
@@ -99,7 +119,7 @@ class Pages:
             # A node that is cut off also ends a wait without events. A read of nothing shows that sooner
             # than the next wait, and makes the client prefer another node.
             await Request(self._nodes, "GET", "/events?before=1").run(lambda _: None)
-        # The first request doesn't wait, so that after="last" becomes a position immediately.
+        # Most first requests don't wait, so that after="last" becomes a position immediately.
         if self._follow and "&wait=" not in self._query:
             self._query += f"&wait={_WAIT}"
         return events
@@ -114,6 +134,7 @@ class Page:
 
 
 async def page(nodes: Nodes, parameters: Mapping[str, Any], cursor: str | None) -> Page:
+    parameters = _partial_as_whole(parameters)
     if cursor:
         parameters = _narrowed(parameters, cursor)
     events, query, relation = await get(nodes, "/events", parameters).run(_read_page)

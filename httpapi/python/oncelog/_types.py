@@ -18,6 +18,7 @@ class _Query(TypedDict, total=False):
     since: Time | None
     until: Time | None
     consistency: Literal["linearizable", "stale"] | None
+    partial: bool  # accepts what retention has left
 
 
 class _ScanQuery(TypedDict, total=False):

@@ -6,7 +6,7 @@ import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, type Response, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
-import { conditions, events, names, onePage, report, select } from "./queries.js";
+import { conditions, events, meterTotals, names, onePage, partialAsWhole, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
@@ -127,7 +127,7 @@ export class Client {
   /** Reads a meter's rows. */
   async meterTotals(name: string, query: MeterQuery = {}): Promise<Totals> {
     const path = `/meters/${encodeURIComponent(name)}/totals`;
-    return report(this.#cluster, path, { ...query, where: conditions(query.where) });
+    return meterTotals(this.#cluster, path, { ...query, where: conditions(query.where) });
   }
 
   /** Reads a month of a balance. */
@@ -149,7 +149,7 @@ export class Client {
   async aggregate(query: AggregateQuery = {}): Promise<Totals> {
     const { topics, where, skipInvalid, ...others } = query;
     const selection = { ...select(topics), where: conditions(where) };
-    return report(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...others });
+    return report(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...partialAsWhole(others) });
   }
 
   /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */

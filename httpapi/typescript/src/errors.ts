@@ -64,10 +64,11 @@ export class CursorAhead extends Invalid {
   readonly lastId: number = this.problem.last_id ?? 0;
 }
 
-/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To accept what is left, pass `partial: true`. */
 export class Trimmed extends Invalid {
   override readonly name = "Trimmed";
-  readonly firstId: number = this.problem.first_id;
+  /** The position from which no event is missing, for `whole`. It's 0 for a meter or a permalink. */
+  readonly firstId: number = this.problem.first_id ?? 0;
 }
 
 /** The meter no longer keeps a window that you have asked for. */

@@ -4,9 +4,10 @@ import { Invalid } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Response } from "./node.js";
 import { Call } from "./queue.js";
-import type { EventsOptions, Names, Page, PageOptions, StoredEvent, Where } from "./types.js";
+import type { EventsOptions, Names, Page, PageOptions, StoredEvent, Totals, Where } from "./types.js";
 
 const PAGE_EVENTS = 200;
+const WHOLE_OF_PARTIAL = 999_999_999_999_999; // A cursor has no room for more digits.
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
 // A name such as "Accepted?" needs quotes. Others get none, so that a node notices misspellings, and looks into lists.
 const LIKE_AN_OPERATOR = /[=!<>~" ]|^[^[]*[:^*$@?]$/;
@@ -23,12 +24,30 @@ export function report<T>(cluster: Cluster, path: string, parameters: object, li
   });
 }
 
+/** @internal */
+export async function meterTotals(cluster: Cluster, path: string, parameters: object): Promise<Totals> {
+  try {
+    return await report(cluster, path, parameters);
+  } catch (error) {
+    if (!(error instanceof Invalid && error.message.includes('unknown parameter "partial"'))) throw error;
+  }
+  // A node of version 0.14.0 rejects the parameter, and always returns the rows that it asks for.
+  return report(cluster, path, { ...parameters, partial: undefined });
+}
+
+/** @internal Nodes of version 0.14.0 reject partial. For lists and scans, a whole that no log reaches means the same. */
+export function partialAsWhole({ partial, ...others }: { partial?: boolean | undefined }): object {
+  return partial ? { ...others, whole: WHOLE_OF_PARTIAL } : others;
+}
+
 /** @internal Follows the links between pages. A link is valid at every node, and notices a restored log. */
 export async function* events(cluster: Cluster, options: EventsOptions) {
   const { limit, follow, signal, ...others } = options;
   if (follow && (others.order ?? "id") !== "id") throw new Invalid('follow needs the order "id"');
   let left = limit ?? Infinity;
   let query = eventsQueryOf({ ...others, limit: Math.min(left, PAGE_EVENTS) });
+  // Without wait, a node would take this for the list of a period, which must be complete.
+  if (follow && query.has("until") && !query.has("after")) query.set("wait", String(WAIT));
   while (left !== 0 && !signal?.aborted) {
     const request = { method: "GET", path: `/events?${query}` };
     // While it waits for events, a request must not keep other calls waiting in a queue.
@@ -47,7 +66,7 @@ export async function* events(cluster: Cluster, options: EventsOptions) {
       await new Exchange(cluster, { method: "GET", path: "/events?before=1" }).run(() => {});
     }
     query = new URLSearchParams(page.next);
-    // The first request doesn't wait, so that after: "last" becomes a position immediately.
+    // Most first requests don't wait, so that after: "last" becomes a position immediately.
     if (follow) query.set("wait", String(WAIT));
   }
 }
@@ -77,7 +96,7 @@ function narrow(query: URLSearchParams, cursor: string): void {
 }
 
 function eventsQueryOf({ topics, where, eventId, ...others }: EventsOptions): URLSearchParams {
-  return queryOf({ ...select(topics), where: conditions(where), event_id: eventId, ...others });
+  return queryOf({ ...select(topics), where: conditions(where), event_id: eventId, ...partialAsWhole(others) });
 }
 
 function readPage({ headers, text }: Response) {

@@ -194,6 +194,8 @@ export interface Notice {
 }
 
 export interface TotalsQuery {
+  /** Accepts what retention has left, instead of failing with Trimmed or leaving out windows. */
+  partial?: boolean | undefined;
   where?: Where | undefined;
   since?: Time | undefined;
   until?: Time | undefined;
@@ -244,7 +246,7 @@ export interface AggregateQuery extends TotalsQuery {
   expect?: number | undefined;
   /** Lets `sum` skip a value that isn't a number, instead of failing. */
   skipInvalid?: boolean | undefined;
-  /** The `firstId` of a Trimmed error, to accept a total without the removed events. */
+  /** The `firstId` of a Trimmed error, to accept only the removals so far. */
   whole?: number | undefined;
 }
 
@@ -438,6 +440,8 @@ export interface EventsOptions {
   limit?: number | undefined;
   consistency?: "linearizable" | "stale" | undefined;
   log?: string | undefined;
+  /** Accepts what retention has left, instead of failing with Trimmed. */
+  partial?: boolean | undefined;
   whole?: number | undefined;
   before?: number | undefined;
   /** A position, or "last" for only new events. */

@@ -32,6 +32,9 @@ func (Log) Continued(ctx context.Context) context.Context { return ctx }
 // AsOneRead returns ctx.
 func (Log) AsOneRead(ctx context.Context) context.Context { return ctx }
 
+// CheckRemoved finds every time range complete.
+func (Log) CheckRemoved(context.Context, oncelog.Query) error { return nil }
+
 // NoteRejection does nothing.
 func (Log) NoteRejection(oncelog.Rejection, bool) {}
 

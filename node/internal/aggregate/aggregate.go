@@ -5,6 +5,7 @@ package aggregate
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"os"
 	"runtime"
@@ -88,6 +89,9 @@ func (r *Runner) Run(
 	if err != nil {
 		return err
 	}
+	if err := r.checkRemoved(&a); err != nil {
+		return err
+	}
 	workers := min(r.cores.count, maxWorkers)
 	j := r.newJob(result, workers)
 	defer j.share.shrink(0)
@@ -103,18 +107,18 @@ func (r *Runner) Run(
 	if err != nil {
 		return err
 	}
-	// A chart shows where its events begin, and a total without a start asks for whatever is left.
-	if !a.Since.IsZero() && a.Window == "" && a.Whole == 0 && !a.Partial {
-		if err := r.store.CheckRemoved(a.Query, r.Clock()); err != nil {
-			return err
-		}
+	// Retention may have removed more while the scan was waiting.
+	if err := r.checkRemoved(&a); err != nil {
+		return err
 	}
 	totals, err := j.run(ctx, scan, int(min(scan.Parts(), uint64(workers))))
 	if err != nil {
 		return err
 	}
-	if err := result.CheckSums(); err != nil && !a.SkipInvalid {
-		return err
+	if !a.SkipInvalid {
+		if err := result.CheckSums(func(id uint64) string { return r.nameEvent(ctx, id) }); err != nil {
+			return err
+		}
 	}
 	totals.Removed = scan.Removed
 	totals.Erased = scan.Erased()
@@ -129,6 +133,28 @@ func (r *Runner) Run(
 	}
 	j.pacer.pause() // use may wait for a client
 	return use(totals, limitingGarbage(r.memory, result.Rows()))
+}
+
+// checkRemoved returns a [*query.LossError] if a row would be too low because of retention.
+func (r *Runner) checkRemoved(a *oncelog.Aggregation) error {
+	// A total without a start and without windows asks for whatever is left.
+	if a.Partial || a.Whole > 0 || a.Since.IsZero() && a.Window == "" {
+		return nil
+	}
+	return r.CheckRemoved(a.Query)
+}
+
+// CheckRemoved does what [store.Store.CheckRemoved] does, at the runner's time.
+func (r *Runner) CheckRemoved(q oncelog.Query) error { return r.store.CheckRemoved(q, r.Clock()) }
+
+// nameEvent returns the topic and the event_id of the event at a position, or "" if it's gone.
+func (r *Runner) nameEvent(ctx context.Context, id uint64) string {
+	for record, err := range r.store.EventsAt(ctx, []uint64{id}) {
+		if err == nil {
+			return fmt.Sprintf(" (topic %q, event_id %q)", record.Topic, record.EventID)
+		}
+	}
+	return ""
 }
 
 func (r *Runner) newScan(ctx context.Context, q oncelog.Query, j *job) (*store.ParallelScan, error) {

@@ -55,7 +55,7 @@ func (s *Service) readMeter(
 	}
 	selection.Now = now
 	selection.FillUntil(now)
-	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+	return s.readKept(ctx, m, selection, &q, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Log = s.LogID().String()
 		t.Warnings = append(t.Warnings, query.LastSecondWarnings(q.Since, q.Until, m.Zone)...)
 		t.Warnings = append(t.Warnings, query.EmptyRanges(&oncelog.Query{Since: q.Since, Until: q.Until})...)
@@ -69,25 +69,18 @@ func (s *Service) readMeter(
 	})
 }
 
-// readKept is [aggregate.Runner.RunMeter] for the selected windows that haven't expired.
+// readKept is [aggregate.Runner.RunMeter] for the selected windows that haven't expired, and haven't lost events.
 func (s *Service) readKept(
-	ctx context.Context, m *meter.State, selection query.Selection, top int,
+	ctx context.Context, m *meter.State, selection query.Selection, q *oncelog.MeterQuery,
 	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
 ) error {
 	for ctx.Err() == nil {
 		kept := selection
-		warnings, err := kept.StartAt(m.Retention.Oldest())
+		warnings, err := s.skipIncomplete(m, &kept, q.Partial)
 		if err != nil {
 			return err
 		}
-		lacksRemoved, err := s.Store.MeterMayLackRemoved(m, &kept)
-		if err != nil {
-			return err
-		}
-		if lacksRemoved {
-			warnings = append(warnings, removedWarning)
-		}
-		err = s.Runner.RunMeter(ctx, m.Meter, &kept, top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		err = s.Runner.RunMeter(ctx, m.Meter, &kept, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 			t.Warnings = append(t.Warnings, warnings...)
 			return use(t, rows)
 		})
@@ -105,6 +98,25 @@ func (s *Service) readKept(
 		m = now
 	}
 	return context.Cause(ctx)
+}
+
+// skipIncomplete makes a selection begin after the windows that have expired, or that lack removed events. It returns the
+// warnings about them. isPartial keeps the windows that lack removed events.
+func (s *Service) skipIncomplete(m *meter.State, selection *query.Selection, isPartial bool) ([]oncelog.Warning, error) {
+	expired, err := selection.StartAt(m.Retention.Oldest())
+	if err != nil {
+		return nil, err
+	}
+	through, lacksRemoved, err := s.Store.MeterMayLackRemoved(m, selection)
+	switch {
+	case err != nil || !lacksRemoved:
+		return expired, err
+	case isPartial || m.Window == "":
+		return append(expired, removedWarning), nil
+	}
+	// This start is later than the one after the expired windows, so its warning replaces theirs.
+	warning, err := selection.SkipRemoved(through)
+	return []oncelog.Warning{warning}, err
 }
 
 var removedWarning = oncelog.Warning{

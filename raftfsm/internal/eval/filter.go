@@ -33,21 +33,20 @@ func NewFilter(where, search []string) (*Filter, error) {
 	return &Filter{criteria: c, lookup: newLookup(fields)}, nil
 }
 
-// NewTopicFilter returns a function that reports whether a topic meets the conditions on the field topic. It ignores all
-// other conditions, and isn't safe for concurrent use. The error is an [*Error].
-func NewTopicFilter(where []string) (func(topic string) bool, error) {
+// NewTopicFilter returns a function that reports whether a topic meets the valid conditions on the field topic. It ignores all
+// other conditions, and isn't safe for concurrent use.
+func NewTopicFilter(where []string) func(topic string) bool {
 	onTopic := slices.DeleteFunc(slices.Clone(where), func(text string) bool {
 		c, err := ParseCondition(text)
-		return err == nil && c.Field.Origin != InTopic
+		return err != nil || c.Field.Origin != InTopic
 	})
 	if len(onTopic) == 0 {
-		return func(string) bool { return true }, nil
+		return func(string) bool { return true }
 	}
 	f, err := NewFilter(onTopic, nil)
-	if err != nil {
-		return nil, err
+	return func(topic string) bool {
+		return err != nil || f.Match(&Event{Topic: []byte(topic), Payload: []byte("{}")})
 	}
-	return func(topic string) bool { return f.Match(&Event{Topic: []byte(topic), Payload: []byte("{}")}) }, nil
 }
 
 // criteria is the part of a filter that never changes.

@@ -43,6 +43,8 @@ type Selection struct {
 	regrouping *regrouping
 	// namesFirst means that the query has a start, and isForgetting that it also selects expired rows.
 	namesFirst, isForgetting bool
+	// isPeriod means that the query has both a start and an end, as the one window of At has.
+	isPeriod bool
 }
 
 // Named returns the group that has rows even without events. There is one if the query asks for empty
@@ -159,6 +161,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	s.At = q.At
 	s.showsEmpty = q.Empty
 	s.namesFirst = !q.Since.IsZero() || !q.At.IsZero()
+	s.isPeriod = !q.At.IsZero() || !q.Since.IsZero() && !q.Until.IsZero()
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}

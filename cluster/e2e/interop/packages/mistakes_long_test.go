@@ -3,10 +3,13 @@
 package packages
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 func TestASumOnlySkipsInvalidAmountsIfAsked(t *testing.T) {
@@ -30,6 +33,38 @@ func TestATotalReportsRemovedEvents(t *testing.T) {
 		options := with{"topics": s.name, "since": "2026-02"}
 		options["whole"] = s.log.call("aggregate", options).firstID()
 		s.log.call("aggregate", options).returns(`{"count":80,"removed":80}`)
+	})
+}
+
+func TestPartialAcceptsWhatRetentionHasLeft(t *testing.T) {
+	each(t, func(s *scene) {
+		s.storeEqualTimestamps("old/")
+		s.storeEqualTimestamps("")
+		s.keepOnly(80)
+		_, err := s.nodes.log.CreateMeter(s.Context(), oncelog.Meter{Name: s.name, Topics: []string{s.name}, Window: "month"})
+		require.NoError(s, err)
+		defer func() { require.NoError(s, s.nodes.log.RemoveMeter(s.Context(), s.name)) }()
+		_, err = s.nodes.log.AwaitMeter(s.Context(), s.name, nil)
+		require.NoError(s, err)
+
+		period := with{"topics": s.name, "since": "2026-02", "until": "2026-04"}
+		partial := with{"topics": s.name, "since": "2026-02", "until": "2026-04", "partial": true}
+		s.log.call("aggregate", period).fails("Trimmed", "only complete")
+		s.log.call("page", period).fails("Trimmed", "only complete")
+		s.log.call("meter_totals", s.name, with{"at": "2026-03-01"}).fails("Trimmed", "only complete")
+		s.log.call("meter_totals", s.name, with{"at": "2026-03-01", "partial": true}).returns(`{"count":80}`)
+		period["follow"] = true
+		s.log.call("events", period).object().call("take", 1).returns(`[{}]`)
+
+		// From here on, the node acts like version 0.14.0.
+		hasPartial := func(r *http.Request) bool { return r.URL.Query().Has("partial") }
+		s.front.set(when(hasPartial, respond(400, `{"code":"bad_request","detail":"unknown parameter \"partial\""}`)))
+		s.log.call("meter_totals", s.name, with{"since": "2026-04", "partial": true}).returns(`{"count":0}`)
+		s.log.call("aggregate", partial).returns(`{"count":80}`)
+		require.Len(s, decode[[]obj](s.T, s.log.call("events", partial).object().call("take", 100).ok().Result), 80)
+		partial["limit"] = 79
+		partial["cursor"] = decode[struct{ Cursor string }](s.T, s.log.call("page", partial).ok().Result).Cursor
+		s.log.call("page", partial).returns(`{"events":[{}]}`)
 	})
 }
 

@@ -97,7 +97,7 @@ func TestRefundAChargeWithANegativeMargin(t *testing.T) {
 	want("refund -t usage --event-id correction --yes", cli.ExitUsage, "is negative")
 }
 
-func TestRefundWarnsOfRemovedCharges(t *testing.T) {
+func TestRefundStopsAtRemovedCharges(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
 	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithClock(time.Date(2030, 1, 15, 0, 0, 0, 0, time.UTC)))
@@ -111,7 +111,10 @@ func TestRefundWarnsOfRemovedCharges(t *testing.T) {
 	run(`publish -t usage --timestamp 2030-01-15 {"usd":1}`)
 	c.Advance(48 * time.Hour)
 	run(`publish -t usage --timestamp 2030-01-17 --event-id kept {"usd":1}`)
-	require.Contains(t, run("refund -t usage --since 2030-01-15 --dry-run").err, "retention may have removed")
+	stopped := do(t, "", "refund", "-t", "usage", "--since", "2030-01-15", "--dry-run", "--targets", c.URLs()[0])
+	require.Equal(t, cli.ExitFailed, stopped.status)
+	require.Contains(t, stopped.err, "add --partial")
+	require.Empty(t, run("refund -t usage --since 2030-01-15 --partial --dry-run").err)
 	require.Empty(t, run("refund -t usage --since 2030-01-17 --dry-run").err)
 	require.Empty(t, run("refund -t usage --event-id kept --dry-run").err)
 }

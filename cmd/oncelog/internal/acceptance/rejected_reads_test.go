@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/internal/testkit/testenv"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // newReader returns a user whose node has three events of usage.
@@ -167,6 +169,7 @@ func TestASumLeavesOutNoAmount(t *testing.T) {
 	for _, format := range []string{"json", "csv"} {
 		problem := u.get(400, "/aggregate?sum=price&format="+format)
 		assert.Contains(t, problem, "2 of the selected events, first at position 5")
+		assert.Contains(t, problem, `(topic \"order\", event_id \"5\")`)
 		assert.NotContains(t, problem, "12,50")
 	}
 	u.run("aggregate --sum price", cli.ExitFailed, "--skip-invalid")
@@ -179,6 +182,26 @@ func TestASumLeavesOutNoAmount(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(u.get(200, "/aggregate?sum=price&skip_invalid=true")), &totals))
 	u.run("aggregate --permalink "+totals.Permalink, cli.ExitGood, "10.5")
 	u.run("aggregate --sum price --skip-invalid", cli.ExitGood, "10.5", "skipped 5 events")
+}
+
+func TestTheManualsSchemaOnlyAcceptsPricesThatASumTakes(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../../docs/billing.md")
+	require.NoError(t, err)
+	price := regexp.MustCompile("`(\\{\"type\": \"string\", \"pattern\": .*?)`").FindSubmatch(page)
+	require.NotNil(t, price)
+	var schema struct{ Pattern string }
+	require.NoError(t, json.Unmarshal(price[1], &schema))
+	pattern := regexp.MustCompile(schema.Pattern)
+	for _, usual := range []string{"0", "-12.50", "1e-7", "0.30000000000000004"} {
+		assert.Regexp(t, pattern, usual)
+	}
+	for digits := 1; digits <= 50; digits++ {
+		nines := strings.Repeat("9", digits)
+		for _, text := range []string{nines, "0." + nines, "0." + nines + "e-9", nines + "e-9", fmt.Sprint("1e-", digits)} {
+			assert.True(t, query.IsNumeric(text) || !pattern.MatchString(text), text)
+		}
+	}
 }
 
 func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
@@ -198,9 +221,9 @@ func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
 
 	const november = "/aggregate?topic=usage&sum=usd&since=2025-11-01&until=2025-12-01"
 	assert.Contains(t, u.get(410, november), `"first_id":2`)
-	u.run("aggregate usage --since 2025-11-01", cli.ExitFailed, `"usage" is only complete from 2025-11-05T00:00:01Z on`, "add --whole 2")
+	u.run("aggregate usage --since 2025-11-01", cli.ExitFailed, `"usage" is only complete from 2025-11-05T00:00:01Z on`, "add --partial")
 	for _, path := range []string{
-		november + "&whole=2", november + "&whole=999999999999", november + "&window=day",
+		november + "&whole=2", november + "&whole=999999999999", november + "&partial=true", november + "&window=day&partial=true",
 		"/aggregate?topic=usage", "/aggregate?topic=skewed&since=2025-12-01",
 	} {
 		assert.Contains(t, u.get(200, path), `"code":"removed"`, path)
@@ -210,7 +233,44 @@ func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
 	u.run("publish -t other {}", cli.ExitGood)
 	u.run("erase 5 --yes", cli.ExitGood)
 	u.get(200, "/aggregate?topic=skewed&since=now")
-	u.run("refund -t usage --since 2025-11-01 --yes", cli.ExitGood, "retention may have removed", "refunded 2 charges")
+
+	const period = " -t usage --since 2025-11-01 --until 2025-12-01"
+	u.run("events --output csv"+period, cli.ExitFailed, "add --partial")
+	u.run("events --partial"+period, cli.ExitGood, "2025-11-20")
+	u.run("events -t usage --since 2025-11-01", cli.ExitGood, "2025-11-20")
+	u.run("erase --dry-run"+period, cli.ExitGood, "1 event")
+	u.run("aggregate usage --window month", cli.ExitGood, "the totals begin here", "2025-12")
+	u.run("aggregate --window month --partial"+period, cli.ExitGood, "2025-11")
+
+	u.run("meter create monthly -t usage --by customer --window month", cli.ExitGood)
+	u.run("meter show monthly --at 2025-11-15", cli.ExitFailed, "only complete from 2025-12-01", "--partial")
+	u.run("meter show monthly --partial", cli.ExitGood, "2025-11")
+	u.run("meter forget monthly --where customer=acme --dry-run", cli.ExitGood, "2025-11")
+
+	u.send(201, "PUT /consumers/mailer", `{"topics":["usage"]}`)
+	u.run("consumers seek mailer 2025-11-02T00:00:00Z", cli.ExitFailed, "add --partial")
+	u.run("consumers seek mailer 2025-11-02T00:00:00Z --partial", cli.ExitGood, "continues after event 1")
+	u.run("consumers seek mailer 2025-11-06T00:00:00Z", cli.ExitGood, "continues after event 1")
+
+	for _, selection := range []string{period, " -t usage --since 2025-11-01", " -t usage --where customer=acme"} {
+		u.run("refund --yes"+selection, cli.ExitFailed, "nothing was refunded", "add --partial")
+	}
+	u.run("refund -t usage --since 2025-12-01 --yes", cli.ExitGood, "refunded 1 charge")
+	u.run("refund --partial --yes"+period, cli.ExitGood, "refunded 1 charge")
+}
+
+// The search for manual refunds lists periods of its own, which may have lost other events.
+func TestARefundLooksForManualRefundsAfterRetention(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	u := newAPIUser(t)
+	u.run(createWalletWithRefunds, cli.ExitGood)
+	u.publish(200, "usage", "r1", acmeUsesOne)
+	u.publish(200, "refund", "removed", `{"customer":"other","usd":-1}`)
+	u.publish(200, "refund", "by-hand", `{"customer":"acme","usd":-1}`)
+	u.send(200, "PUT /retention", `{"topic":"refund","max_events":1}`)
+	await(t, cli.ExitGood, `"removed":1,`, "aggregate", "--json", "--targets", u.url)
+	u.run("refund -t usage --since 2025-10-01 --yes", cli.ExitUsage, `"by-hand"`, "may be paid back twice")
 }
 
 func TestATotalOfAMonthWithoutItsLastDayIsRejected(t *testing.T) {

@@ -92,11 +92,11 @@ func TestReadersGoOnAfterAGap(t *testing.T) {
 		_, _ = w.Write([]byte("[]"))
 	}))
 	defer node.Close()
-	for _, command := range []string{"events", "tail"} {
+	for command, advice := range map[string]string{"events": "add --partial\n", "tail": "add --whole 40061\n"} {
 		args := []string{command, "--after", "5", "--topics", "order.*", "--targets", node.URL}
 		f := do(t, "", args...)
 		require.Equal(t, cli.ExitFailed, f.status)
-		require.Contains(t, f.err, "to read what is left, add --whole 40061\n")
+		require.Contains(t, f.err, advice)
 	}
 	good(t, "", "events", "--after", "5", "--whole", "40061", "--targets", node.URL)
 }

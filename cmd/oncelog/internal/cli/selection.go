@@ -26,8 +26,9 @@ type Selection struct {
 
 // The flags of all commands that read events.
 const (
-	TopicHelp = "only events of these topics, or of topics with a prefix, such as 'order.*'"
-	WholeFlag = "whole"
+	TopicHelp   = "only events of these topics, or of topics with a prefix, such as 'order.*'"
+	WholeFlag   = "whole"
+	PartialFlag = "partial"
 )
 
 // Declare declares the flags that all three commands have.
@@ -59,6 +60,20 @@ func (s *Selection) DeclareStored(flags *pflag.FlagSet) {
 		"only events with this timestamp or a later one, such as 2026-01-01, today, this-month, or 1h for the last hour")
 	flags.StringVar(&s.Until, "until", "", "only events with an earlier timestamp, in the same format as --since")
 	flags.StringVar(&s.Zone, "zone", "", "time zone for times without an offset, such as Europe/Berlin (default UTC)")
+}
+
+// PartialVar declares the flag --partial.
+func PartialVar(flags *pflag.FlagSet, partial *bool) {
+	flags.BoolVar(partial, PartialFlag, false, "accept what retention has left, even if the result is then incomplete")
+}
+
+// WhatIsLeft returns q for a list that must not fail because its period has lost events. A position in After or Whole
+// still reports its gap.
+func WhatIsLeft(q oncelog.Query) oncelog.Query {
+	if q.IsPeriod() && q.After == 0 && q.Whole == 0 {
+		q.Partial = true
+	}
+	return q
 }
 
 // Complete sets the query from the flags, and checks it.

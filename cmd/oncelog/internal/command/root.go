@@ -77,8 +77,8 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if problem, ok := errors.AsType[*wire.Problem](err); ok && problem.Status == http.StatusUnauthorized {
 		c.Say("name a file with a valid token with --token-file, or the cluster's secret in %s", cli.SecretFileVariable)
 	}
-	if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok && cmd.Flags().Lookup(cli.WholeFlag) != nil {
-		c.Say("to read what is left, add --%s %d", cli.WholeFlag, trimmed.First)
+	if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok {
+		adviseOnGap(c, cmd, trimmed)
 	}
 	if errors.As(err, new(cli.UsageError)) {
 		c.Say("for help, run %q", cmd.CommandPath()+" --help")
@@ -88,6 +88,18 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return cli.ExitUsage
 	}
 	return cli.ExitFailed
+}
+
+// adviseOnGap names the command's flag for the events that retention has left. It prefers --partial, because --whole
+// fails again after the next removal.
+func adviseOnGap(c *console.Console, cmd *cobra.Command, gap *oncelog.TrimmedError) {
+	switch flags := cmd.Flags(); {
+	case flags.Changed(cli.PartialFlag):
+	case flags.Lookup(cli.PartialFlag) != nil:
+		c.Say("to use what is left, add --%s", cli.PartialFlag)
+	case flags.Lookup(cli.WholeFlag) != nil:
+		c.Say("to read what is left, add --%s %d", cli.WholeFlag, gap.First)
+	}
 }
 
 // NewRoot returns the command "oncelog" with all commands below it.

@@ -81,7 +81,7 @@ func (s *Selection) query() oncelog.Query {
 	}
 	if slices.ContainsFunc(s.Topics, func(topic string) bool { return strings.HasSuffix(topic, "*") }) {
 		q.Allowed = s.Topics
-	} else {
+	} else if len(s.Topics) > 0 { // Here, any empty list means all topics.
 		q.Topics = s.Topics
 	}
 	return q

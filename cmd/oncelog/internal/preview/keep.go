@@ -48,7 +48,7 @@ func (p *KeepPlan) countExpiring(ctx context.Context, log *client.Client, m *onc
 	}
 	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
 	defer cancel()
-	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Ungrouped: true}, oncelog.Linearizable)
+	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Ungrouped: true, Partial: true}, oncelog.Linearizable)
 	horizon := time.Now().Add(-p.Duration)
 	for _, row := range totals.Rows {
 		if !compiled.WindowEnd(row.Window).After(horizon) {

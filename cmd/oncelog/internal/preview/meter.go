@@ -195,6 +195,7 @@ func scanNewest(ctx context.Context, log *client.Client, m *oncelog.Meter, newes
 // field that is only wrong in one of its topics doesn't prevent it.
 func scanAnyway(ctx context.Context, log *client.Client, a oncelog.Aggregation) (oncelog.Totals, error) {
 	a.SkipInvalid = true
+	a.Partial = true
 	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
 	if !errors.Is(err, oncelog.ErrInvalidQuery) {
 		return totals, err

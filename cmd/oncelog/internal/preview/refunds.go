@@ -45,7 +45,7 @@ func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.
 				missing[id] = true
 			}
 		}
-		q := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond), Where: commonConditions(refunds, by)}
+		q := oncelog.Query{Since: at, Until: at.Add(time.Nanosecond), Where: commonConditions(refunds, by), Partial: true}
 		for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
 			delete(missing, r.EventID)
 			if !yield(r, err) || err != nil {

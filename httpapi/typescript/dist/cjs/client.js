@@ -117,7 +117,7 @@ class Client {
     /** Reads a meter's rows. */
     async meterTotals(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/totals`;
-        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
+        return (0, queries_js_1.meterTotals)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
     }
     /** Reads a month of a balance. */
     async meterStatement(name, query = {}) {
@@ -132,7 +132,7 @@ class Client {
     async aggregate(query = {}) {
         const { topics, where, skipInvalid, ...others } = query;
         const selection = { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where) };
-        return (0, queries_js_1.report)(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...others });
+        return (0, queries_js_1.report)(this.#cluster, "/aggregate", { ...selection, skip_invalid: skipInvalid, ...(0, queries_js_1.partialAsWhole)(others) });
     }
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {

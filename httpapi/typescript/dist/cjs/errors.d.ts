@@ -50,9 +50,10 @@ export declare class CursorAhead extends Invalid {
     readonly name = "CursorAhead";
     readonly lastId: number;
 }
-/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To accept what is left, pass `partial: true`. */
 export declare class Trimmed extends Invalid {
     readonly name = "Trimmed";
+    /** The position from which no event is missing, for `whole`. It's 0 for a meter or a permalink. */
     readonly firstId: number;
 }
 /** The meter no longer keeps a window that you have asked for. */

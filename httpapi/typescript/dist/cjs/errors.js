@@ -65,10 +65,11 @@ class CursorAhead extends Invalid {
     lastId = this.problem.last_id ?? 0;
 }
 exports.CursorAhead = CursorAhead;
-/** Retention has removed events that the call needs. To continue without them, pass `firstId` as `whole`. */
+/** Retention has removed events that the call needs. To accept what is left, pass `partial: true`. */
 class Trimmed extends Invalid {
     name = "Trimmed";
-    firstId = this.problem.first_id;
+    /** The position from which no event is missing, for `whole`. It's 0 for a meter or a permalink. */
+    firstId = this.problem.first_id ?? 0;
 }
 exports.Trimmed = Trimmed;
 /** The meter no longer keeps a window that you have asked for. */

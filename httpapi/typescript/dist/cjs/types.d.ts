@@ -183,6 +183,8 @@ export interface Notice {
     balance?: string;
 }
 export interface TotalsQuery {
+    /** Accepts what retention has left, instead of failing with Trimmed or leaving out windows. */
+    partial?: boolean | undefined;
     where?: Where | undefined;
     since?: Time | undefined;
     until?: Time | undefined;
@@ -231,7 +233,7 @@ export interface AggregateQuery extends TotalsQuery {
     expect?: number | undefined;
     /** Lets `sum` skip a value that isn't a number, instead of failing. */
     skipInvalid?: boolean | undefined;
-    /** The `firstId` of a Trimmed error, to accept a total without the removed events. */
+    /** The `firstId` of a Trimmed error, to accept only the removals so far. */
     whole?: number | undefined;
 }
 /** A row only has the fields that its query or its meter asks for. */
@@ -417,6 +419,8 @@ export interface EventsOptions {
     limit?: number | undefined;
     consistency?: "linearizable" | "stale" | undefined;
     log?: string | undefined;
+    /** Accepts what retention has left, instead of failing with Trimmed. */
+    partial?: boolean | undefined;
     whole?: number | undefined;
     before?: number | undefined;
     /** A position, or "last" for only new events. */

@@ -2,7 +2,6 @@ package read
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -15,35 +14,12 @@ import (
 
 // This file tells whether retention has removed events from a query's time range. gaps.go does that for positions.
 
-// LossError means that retention has removed events that were probably in a query's time range. It wraps an
-// [*oncelog.TrimmedError].
-type LossError struct {
-	// Topic is the topic whose removed events reach furthest. No topic of the query lacks an event after Through.
-	Topic   string
-	Through time.Time
-
-	gap oncelog.TrimmedError
-}
-
-// Error names the topic, the first whole second from which it's complete, and the remedies.
-func (e *LossError) Error() string {
-	complete := e.Through.Truncate(time.Second).Add(time.Second)
-	return fmt.Sprintf("%v: the topic %q is only complete from %s on; start later, leave out that topic, "+
-		"or accept what is left with partial=true", oncelog.ErrTrimmed, e.Topic, complete.Format(time.RFC3339))
-}
-
-// Unwrap returns the positions of the removed events.
-func (e *LossError) Unwrap() error { return &e.gap }
-
 // CheckRemoved does what store.Store.CheckRemoved describes.
 func (l *Log) CheckRemoved(q oncelog.Query, now time.Time) error {
 	if l.store.Horizon().Last <= q.After {
 		return nil
 	}
-	isWanted, err := eval.NewTopicFilter(q.Where)
-	if err != nil {
-		return err
-	}
+	isWanted := eval.NewTopicFilter(q.Where)
 	// Without a gap, no time has lost anything. That also covers an event_id whose event is still there.
 	q.Whole = q.After + 1
 	q.Where = nil
@@ -57,13 +33,13 @@ func (l *Log) CheckRemoved(q oncelog.Query, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	var loss *LossError
+	var loss *eval.LossError
 	for _, removed := range all {
 		removed.End = min(removed.End, layout.InstantOf(now)) // An estimate has no limit once all blocks are gone.
 		times := removed.Plausible()
 		isLatest := loss == nil || removed.End.Time().After(loss.Through)
 		if isLatest && !times.IsEmpty() && times.Overlaps(p.times) {
-			loss = &LossError{Topic: removed.topic, Through: removed.End.Time(), gap: *gap}
+			loss = &eval.LossError{Topic: removed.topic, Through: removed.End.Time(), Gap: gap}
 		}
 	}
 	if loss == nil {

@@ -19,6 +19,7 @@ import (
 func newConsumersSeek(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	var asking cli.Confirmation
+	var isPartial bool
 	cmd := consumerCommand(&q, &cobra.Command{
 		Use:   "seek NAME ID|last|TIME",
 		Short: "Move a consumer to another position, to repeat or skip events",
@@ -28,7 +29,9 @@ ID is a position: the consumer continues after this event. With 0, it starts at
 the oldest event that is left. With last, it skips all stored events.
 
 With a time, or a duration such as 2h for two hours ago, it continues at its
-first event with that timestamp or a later one. A number is always a position.
+first event with that timestamp or a later one. If retention has removed such
+events, the command fails, unless you add --partial. A number is always a
+position.
 
 Events that the consumer will deliver again are no longer dead letters.
 
@@ -42,7 +45,7 @@ first. Without a terminal, it then needs --yes.`,
 		if len(args) == 0 || args[0] == "" {
 			return cli.Usagef("give the position to continue after: an id, last, or a time")
 		}
-		after, err := seekPosition(ctx, log, name, args[0])
+		after, err := seekPosition(ctx, log, name, args[0], isPartial)
 		if err != nil {
 			return err
 		}
@@ -70,6 +73,7 @@ first. Without a terminal, it then needs --yes.`,
 		return nil
 	})
 	cli.YesVar(cmd.Flags(), &asking.Yes)
+	cli.PartialVar(cmd.Flags(), &isPartial)
 	return cmd
 }
 
@@ -82,7 +86,7 @@ func skipWarning(s *oncelog.Consumer, after uint64) string {
 }
 
 // seekPosition returns the position that an argument of seek stands for.
-func seekPosition(ctx context.Context, log *client.Client, name, text string) (uint64, error) {
+func seekPosition(ctx context.Context, log *client.Client, name, text string, isPartial bool) (uint64, error) {
 	var after flagtype.Position
 	if err := after.Set(text); err == nil {
 		return uint64(after), nil
@@ -96,12 +100,13 @@ func seekPosition(ctx context.Context, log *client.Client, name, text string) (u
 		return 0, cli.Usagef("%q: must be the id of an event, 0 for the first one, last, "+
 			"or a time such as 2026-12-01T09:00:00Z or 2h", text)
 	}
-	return positionBefore(ctx, log, name, since)
+	return positionBefore(ctx, log, name, since, isPartial)
 }
 
 // positionBefore returns the position before a consumer's first event that isn't older than since.
-// Timestamps may be out of order, so older events can follow, but no newer one is skipped.
-func positionBefore(ctx context.Context, log *client.Client, name string, since time.Time) (after uint64, err error) {
+// Timestamps may be out of order, so older events can follow, but no newer one is skipped. Unless isPartial is set, it fails if
+// retention has removed such an event.
+func positionBefore(ctx context.Context, log *client.Client, name string, since time.Time, isPartial bool) (after uint64, err error) {
 	s, err := log.ConsumerState(ctx, name)
 	if err != nil {
 		return 0, err
@@ -121,7 +126,11 @@ func positionBefore(ctx context.Context, log *client.Client, name string, since 
 		after = r.ID - 1
 		return nil
 	})
-	return after, err
+	if err != nil || isPartial {
+		return after, err
+	}
+	q.Where = s.Where
+	return after, log.CheckRemoved(ctx, q, oncelog.Linearizable)
 }
 
 // patternsOf returns the topics of a consumer.

@@ -237,7 +237,8 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	}
 	if o.Selects {
 		told := time.Now()
-		err = cli.EachEvent(o.WhileSearching(c, log.Events(ctx, o.Query, oncelog.Linearizable)), func(r *oncelog.Record) error {
+		events := log.Events(ctx, cli.WhatIsLeft(o.Query), oncelog.Linearizable)
+		err = cli.EachEvent(o.WhileSearching(c, events), func(r *oncelog.Record) error {
 			if err := o.CheckWarnings(); err != nil {
 				return err
 			}

@@ -129,7 +129,7 @@ func ShowRowsToForget(
 	if !m.Ready {
 		return 0, whyNotReady(m)
 	}
-	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Where: where}, oncelog.Linearizable)
+	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Where: where, Partial: true}, oncelog.Linearizable)
 	if err != nil {
 		return 0, err
 	}

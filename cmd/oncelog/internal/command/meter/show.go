@@ -64,6 +64,7 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
 	flagtype.ListVar(flags, &o.query.Distinct, "distinct",
 		"count the different values of these `fields` of the meter; without --by, in all groups together")
 	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
+	cli.PartialVar(flags, &o.query.Partial)
 	cli.ConsistencyVar(flags, &o.consistency)
 	return cmd
 }

@@ -93,6 +93,7 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 	o.ClientOptions.Declare(flags, cli.OutputCSV)
 	o.Selection.Declare(flags)
 	o.DeclareStored(flags)
+	cli.PartialVar(flags, &o.Query.Partial)
 	o.fields = make(map[oncelog.FunctionKind]*[]string)
 	for _, kind := range oncelog.FunctionKinds() {
 		o.fields[kind] = new([]string)
@@ -112,7 +113,7 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 	// These flags mean a little more here than for reading events.
 	flags.Lookup("zone").Usage = "time zone for --window, and for times without an offset, " +
 		"such as Europe/Berlin (default UTC)"
-	flags.Lookup(cli.WholeFlag).Usage = "use what retention has left, but fail if it removed events of the topics at this position or later"
+	flags.Lookup(cli.WholeFlag).Usage = "like --partial, but fail if retention removed events of the topics at this position or later"
 	flags.Lookup("timeout").Usage = "how long to wait for a node that shows no sign of life"
 }
 

@@ -104,6 +104,7 @@ func (o *eventsOptions) declare(flags *pflag.FlagSet) {
 		"with --output csv, the `fields` of the payload that become columns (default: all)")
 	flags.BoolVarP(&o.follow, "follow", "f", false, "continue with each new event as it is stored")
 	o.DeclareStored(flags)
+	cli.PartialVar(flags, &o.Query.Partial)
 	flags.IntVar(&o.Query.Limit, "limit", 0, "maximum number of events; 0 for all")
 	flags.BoolVar(&o.wide, "wide", false, "show all columns")
 	flagtype.ChoiceVar(flags, &o.order, "order", "sort order", "id", "-id", "timestamp", "-timestamp")

@@ -98,7 +98,7 @@ func (f *follower) showAll(ctx context.Context, newest bool) error {
 	}
 	if newest && f.newest > 0 {
 		after := f.Query.After // show advances it
-		events := newestEvents(ctx, f.log, f.Query, oncelog.Linearizable, f.newest)
+		events := newestEvents(ctx, f.log, cli.WhatIsLeft(f.Query), oncelog.Linearizable, f.newest)
 		if err := cli.EachEvent(f.WhileSearching(f.console, events), f.show); err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (f *follower) showAll(ctx context.Context, newest bool) error {
 // checkAnswer returns an error if no node responds in time. Without it, follow would wait forever
 // for a mistyped name.
 func (f *follower) checkAnswer(ctx context.Context) error {
-	q := f.Query
+	q := cli.WhatIsLeft(f.Query)
 	q.Before, q.Limit = q.After+1, 1 // selects nothing
 	return cli.EachEvent(f.log.Events(ctx, q, oncelog.Stale), func(*oncelog.Record) error { return nil })
 }

@@ -45,7 +45,8 @@ Select them as in "oncelog events", with --topic and at least one more flag. The
 command shows the total for each meter that has the topic --to, and asks.
 Without a terminal, it needs --yes. Even with --yes, it stops if the selection
 looks like a mistake, has a negative event that isn't a known refund, or has a
-charge that someone may have refunded by hand.
+charge that someone may have refunded by hand. It also stops if retention has
+removed events of the selected time range, unless you add --partial.
 
 Each charge is refunded once, so you can repeat the command to continue. It
 lists the charges that it can't refund, and then exits with 1.`,
@@ -63,6 +64,7 @@ lists the charges that it can't refund, and then exits with 1.`,
 	}
 	o.ClientOptions.Declare(cmd.Flags())
 	o.Selection.Declare(cmd.Flags())
+	cli.PartialVar(cmd.Flags(), &o.Query.Partial)
 	cmd.Flags().StringVar(&o.to, "to", oncelog.DefaultRefundTopic, "the `topic` of the refunds")
 	cli.CompleteTopics(cmd, &o.Targets)
 	return cmd

@@ -20,7 +20,8 @@ import (
 // selectEvents returns the selected events, unless the selection looks like a mistake.
 func (o *command) selectEvents(ctx context.Context) (events []*event, err error) {
 	c, told := o.console, time.Now()
-	for r, err := range o.WhileSearching(c, o.log.Events(o.StartWarning(ctx, c), o.Query, oncelog.Linearizable)) {
+	selected := o.log.Events(o.StartWarning(ctx, c), cli.WhatIsLeft(o.Query), oncelog.Linearizable)
+	for r, err := range o.WhileSearching(c, selected) {
 		if err != nil {
 			return nil, o.Explain(err)
 		}
@@ -43,11 +44,24 @@ func (o *command) selectEvents(ctx context.Context) (events []*event, err error)
 	}
 	switch {
 	case o.Query.EventID == "":
-		return events, o.warnOfRemoved(ctx)
+		return events, o.checkRemoved(ctx)
 	case len(events) == 0:
 		return o.findRefunded(ctx)
 	}
 	return events, nil
+}
+
+// checkRemoved returns an error if retention has removed events of the selected range, whose charges would stay unrefunded.
+// Call it after the events are read, so that it covers the removals in the meantime.
+func (o *command) checkRemoved(ctx context.Context) error {
+	// With a position in After or Whole, the list itself has failed at any gap.
+	if q := &o.Query; q.Partial || q.After > 0 || q.Whole > 0 {
+		return nil
+	}
+	if err := o.log.CheckRemoved(ctx, o.Query, oncelog.Linearizable); err != nil {
+		return fmt.Errorf("nothing was refunded: %w", err)
+	}
+	return nil
 }
 
 // findRefunded is for an --event-id that selects nothing. It returns the events with that key that are gone, but
@@ -171,7 +185,7 @@ func isNegatedComparison(condition string) bool {
 }
 
 func (o *command) matchesAny(ctx context.Context, q oncelog.Query) (bool, error) {
-	for _, err := range o.WhileSearching(o.console, o.log.Events(ctx, q, oncelog.Linearizable)) {
+	for _, err := range o.WhileSearching(o.console, o.log.Events(ctx, cli.WhatIsLeft(q), oncelog.Linearizable)) {
 		return err == nil, err
 	}
 	return false, nil

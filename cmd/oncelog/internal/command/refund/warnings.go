@@ -2,7 +2,6 @@ package refund
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,26 +15,11 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// This file looks for what the nodes can't see: charges that are gone, and refunds with unknown keys.
+// This file looks for what the nodes can't see: refunds with unknown keys.
 
 // warn doesn't use the selection's Warner, which only prints one warning for each flag.
 func (o *command) warn(format string, args ...any) {
 	o.console.Say("%s", o.console.Wrap("warning: "+fmt.Sprintf(format, args...)))
-}
-
-// warnOfRemoved warns if retention may have removed some of the charges. Only totals report that.
-func (o *command) warnOfRemoved(ctx context.Context) error {
-	q := o.Query
-	q.Where = nil
-	q.Search = nil
-	totals, err := o.log.Aggregate(ctx, oncelog.Aggregation{Query: q}, oncelog.Linearizable)
-	isAboutRetention := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRemoved }
-	if !errors.Is(err, oncelog.ErrTrimmed) && !slices.ContainsFunc(totals.Warnings, isAboutRetention) {
-		return err
-	}
-	o.warn("retention may have removed some of these charges; " +
-		"before you grant credit for one, check with --event-id that it isn't already refunded")
-	return nil
 }
 
 // checkManualRefunds lists the events that look like the refund of a selected charge, but whose keys a node doesn't recognize.
@@ -92,6 +76,7 @@ func (o *command) otherRefunds(ctx context.Context, events []*event, charges map
 	}
 	all := slices.Sorted(maps.Keys(charges))
 	q := oncelog.Query{Topics: []string{o.to}, Since: time.Unix(0, all[0]), Until: time.Unix(0, all[len(all)-1]+1)}
+	q.Partial = true
 	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
 			return nil, err
@@ -165,6 +150,7 @@ func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups g
 	q := o.Query
 	q.Since = time.Unix(0, charges[0].timestamp)
 	q.Until = q.Since.Add(time.Nanosecond)
+	q.Partial = true
 	chargeIn := make(map[group]*peers)
 	for r, err := range o.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {

@@ -170,6 +170,7 @@ func askForReport(ctx context.Context, n *cluster.Node, a oncelog.Aggregation) r
 	defer cancel()
 	file := rig.FileCovering(n, a.After+1)
 	a.SkipInvalid = true // Some amounts are texts.
+	a.Partial = true     // Retention in other topics would hide the windows of the sales.
 	totals, err := n.Client().Aggregate(ctx, a, oncelog.Linearizable)
 	totals.MissingColumns = nil // That's advice about the node's settings.
 	totals.Warnings = determinedWarnings(totals.Warnings)

@@ -42,7 +42,8 @@ type routes struct {
 }
 
 func newRoutes(n *node.Node, events *client.Client) http.Handler {
-	query := oncelog.Query{Topics: []string{"order", "confirmed"}}
+	// The view only looks up single orders, so it keeps working after retention has removed old ones.
+	query := oncelog.Query{Topics: []string{"order", "confirmed"}, Partial: true}
 	h := routes{n, events, client.NewView(events, query, (*orders).apply)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /orders/{id}", h.put)

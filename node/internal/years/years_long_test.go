@@ -152,8 +152,8 @@ func (n *agingNode) reads() map[string]func() {
 	} {
 		reads[name] = func() { n.total(q) }
 	}
-	// Only invoices are left of that week, so a plain total would be an error.
-	oldWeek := oncelog.Aggregation{Query: oncelog.Query{Since: longAgo, Until: longAgo.Add(7 * day)}, Window: "day"}
+	// Only invoices are left of that week, so the chart needs Partial.
+	oldWeek := oncelog.Aggregation{Query: oncelog.Query{Since: longAgo, Until: longAgo.Add(7 * day), Partial: true}, Window: "day"}
 	reads["a chart of an old week"] = func() { n.aggregate(oldWeek) }
 	if !n.invoices.Forever {
 		reads["a total of everything"] = func() { n.total(oncelog.Query{}) }

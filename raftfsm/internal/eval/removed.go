@@ -41,9 +41,10 @@ func (e *LossError) FirstWindow(a *oncelog.Aggregation) (time.Time, oncelog.Warn
 }
 
 func beginningAt(from time.Time, reason string) oncelog.Warning {
+	start := from.Format(time.RFC3339Nano)
 	return oncelog.Warning{
-		Code: oncelog.WarnRemoved, Parameter: "since", Value: from.Format(time.RFC3339Nano),
-		Detail: "the totals begin here, because " + reason + "; partial=true (--partial) also shows the incomplete windows",
+		Code: oncelog.WarnRemoved, Parameter: "since", Value: start,
+		Detail: "the totals begin at " + start + ", because " + reason + "; partial=true (--partial) also shows the incomplete windows",
 	}
 }
 

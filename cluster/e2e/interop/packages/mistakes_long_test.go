@@ -41,7 +41,7 @@ func TestPartialAcceptsWhatRetentionHasLeft(t *testing.T) {
 		s.storeEqualTimestamps("old/")
 		s.storeEqualTimestamps("")
 		s.keepOnly(80)
-		_, err := s.nodes.log.CreateMeter(s.Context(), oncelog.Meter{Name: s.name, Topics: []string{s.name}, Window: "month"})
+		_, err := s.nodes.log.CreateMeter(s.Context(), oncelog.Meter{Name: s.name, Topics: []string{s.name}, Window: "year"})
 		require.NoError(s, err)
 		defer func() { require.NoError(s, s.nodes.log.RemoveMeter(s.Context(), s.name)) }()
 		_, err = s.nodes.log.AwaitMeter(s.Context(), s.name, nil)
@@ -59,7 +59,7 @@ func TestPartialAcceptsWhatRetentionHasLeft(t *testing.T) {
 		// From here on, the node acts like version 0.14.0.
 		hasPartial := func(r *http.Request) bool { return r.URL.Query().Has("partial") }
 		s.front.set(when(hasPartial, respond(400, `{"code":"bad_request","detail":"unknown parameter \"partial\""}`)))
-		s.log.call("meter_totals", s.name, with{"since": "2026-04", "partial": true}).returns(`{"count":0}`)
+		s.log.call("meter_totals", s.name, with{"since": "2027-01", "partial": true}).returns(`{"count":0}`)
 		s.log.call("aggregate", partial).returns(`{"count":80}`)
 		require.Len(s, decode[[]obj](s.T, s.log.call("events", partial).object().call("take", 100).ok().Result), 80)
 		partial["limit"] = 79

@@ -239,7 +239,7 @@ func TestAnInvoiceAfterRetentionIsRejected(t *testing.T) {
 	u.run("events --partial"+period, cli.ExitGood, "2025-11-20")
 	u.run("events -t usage --since 2025-11-01", cli.ExitGood, "2025-11-20")
 	u.run("erase --dry-run"+period, cli.ExitGood, "1 event")
-	u.run("aggregate usage --window month", cli.ExitGood, "the totals begin here", "2025-12")
+	u.run("aggregate usage --window month", cli.ExitGood, "warning: the totals begin at 2025-12-01T00:00:00Z")
 	u.run("aggregate --window month --partial"+period, cli.ExitGood, "2025-11")
 
 	u.run("meter create monthly -t usage --by customer --window month", cli.ExitGood)
@@ -265,12 +265,16 @@ func TestARefundLooksForManualRefundsAfterRetention(t *testing.T) {
 	t.Parallel()
 	u := newAPIUser(t)
 	u.run(createWalletWithRefunds, cli.ExitGood)
-	u.publish(200, "usage", "r1", acmeUsesOne)
+	for _, id := range []string{"removed", "r1", "r2"} {
+		u.publish(200, "usage", id, acmeUsesOne)
+	}
 	u.publish(200, "refund", "removed", `{"customer":"other","usd":-1}`)
 	u.publish(200, "refund", "by-hand", `{"customer":"acme","usd":-1}`)
 	u.send(200, "PUT /retention", `{"topic":"refund","max_events":1}`)
-	await(t, cli.ExitGood, `"removed":1,`, "aggregate", "--json", "--targets", u.url)
-	u.run("refund -t usage --since 2025-10-01 --yes", cli.ExitUsage, `"by-hand"`, "may be paid back twice")
+	u.send(200, "PUT /retention", `{"topic":"usage","max_events":2}`)
+	await(t, cli.ExitGood, `"removed":2,`, "aggregate", "--json", "--targets", u.url)
+	u.run("refund -t usage --since 2025-10-01 --partial --yes", cli.ExitUsage, `"by-hand"`, "may be paid back twice")
+	u.run("refund -t usage --since 2025-10-01 --partial --where event_id!=r1 --yes", cli.ExitGood, "refunded 1 charge")
 }
 
 func TestATotalOfAMonthWithoutItsLastDayIsRejected(t *testing.T) {

@@ -65,6 +65,9 @@ func isAboutTheSame(a, b oncelog.Warning) bool {
 
 // WarningText returns a warning with the name of the flag that it's about.
 func WarningText(w oncelog.Warning) string {
+	if w.Code == oncelog.WarnRemoved { // no flag is to blame
+		return w.Detail
+	}
 	switch w.Parameter {
 	case "":
 	case "topic", "topics": // these may have been arguments

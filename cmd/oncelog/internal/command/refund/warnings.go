@@ -171,7 +171,7 @@ func (o *command) chargesByGroup(ctx context.Context, charges []*event, groups g
 // countLeftOut counts the events of a query's topics and times that it leaves out by name, even if its other filters
 // exclude them too.
 func (o *command) countLeftOut(ctx context.Context, q oncelog.Query, groups grouping, chargeIn map[group]*peers) error {
-	named := oncelog.Query{Topics: q.Topics, Allowed: q.Allowed, Since: q.Since, Until: q.Until, Whole: q.Whole}
+	named := oncelog.Query{Topics: q.Topics, Allowed: q.Allowed, Since: q.Since, Until: q.Until, Partial: true}
 	for _, condition := range query.Canonical(q.Where) {
 		if id, ok := strings.CutPrefix(condition, "event_id!="); ok {
 			named.Where = append(named.Where, "event_id="+id) // Several values mean "one of these".

@@ -541,6 +541,17 @@ func (c *MeterChange) Validate() error {
 	return f.err("change of a meter")
 }
 
+// MeterPreview is the result of a dry run that the node would accept: what a new meter or a [MeterChange] would do.
+type MeterPreview struct {
+	// Differs is false if the request only repeats what exists.
+	Differs bool `json:"differs"`
+	// Rejects describes the recent events that a balance would start to reject, as in "5 of 10 recent events, such as ...",
+	// or is "". The real request doesn't fail because of them, but their publishers would.
+	Rejects string `json:"rejects,omitempty"`
+	// Warnings name the risks of the request. They prevent nothing.
+	Warnings []Warning `json:"warnings"`
+}
+
 // MeterRevision is what a meter reads in a range of the log, which ends with the After of the next revision.
 type MeterRevision struct {
 	Topics  TopicPatterns `json:"topics"`

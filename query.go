@@ -173,7 +173,8 @@ func (q *Query) IsPeriod() bool { return !q.Since.IsZero() && !q.Until.IsZero() 
 type Warning struct {
 	Code WarningCode `json:"code"`
 	// Parameter is the name in the API of the query's part that the warning is about, such as "where",
-	// and Value is that part's value. Both are "" for a warning about the whole query.
+	// and Value is that part's value. Both are "" for a warning about the whole query. In a [MeterPreview], Value
+	// is also "" if Detail names the value.
 	Parameter string `json:"parameter,omitempty"`
 	Value     string `json:"value,omitempty"`
 	// Detail names the problem and the likely intention. Its wording can change.
@@ -182,7 +183,7 @@ type Warning struct {
 
 // String returns a message for the user.
 func (w Warning) String() string {
-	if w.Parameter == "" {
+	if w.Parameter == "" || w.Value == "" {
 		return w.Detail
 	}
 	return fmt.Sprintf("%s %q: %s", w.Parameter, w.Value, w.Detail)

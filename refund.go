@@ -2,6 +2,8 @@ package oncelog
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"regexp"
 	"slices"
@@ -10,6 +12,13 @@ import (
 
 // DefaultRefundTopic replaces an empty [Refund.To].
 const DefaultRefundTopic = "refund"
+
+// RefundIDs returns each event_id that a node recognizes as the refund of an event. A node's own refunds have the first,
+// which is the only one that depends on the charge's topic. They must never change, or an event could be refunded twice.
+func RefundIDs(charge Key) []string {
+	own := sha256.Sum256([]byte(charge.Topic + "\n" + charge.EventID))
+	return []string{hex.EncodeToString(own[:]), "/refund/" + charge.EventID, charge.EventID + "/cancel"}
+}
 
 // topicWord matches each word of a name such as usage.refund, sms-Refunds or RefundIssued.
 var topicWord = regexp.MustCompile(`\p{Lu}?\p{Ll}+|\p{Lu}+`)

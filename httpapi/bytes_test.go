@@ -306,6 +306,8 @@ func clientCalls() [][]any {
 		{"RemoveMeter", "tokens"},
 		{"ChangeMeter", "tokens", oncelog.MeterChange{Topics: meter.Topics, Where: []string{}, Aliases: meter.Aliases, Protected: new(false)}},
 		{"ChangeMeter", "tokens", oncelog.MeterChange{}},
+		{"PreviewMeter", balance},
+		{"PreviewMeterChange", "tokens", oncelog.MeterChange{Topics: meter.Topics}},
 		{"SetMeterKeep", "tokens", "30d"},
 		{"SetThresholds", "tokens", filled[oncelog.Thresholds]()},
 		{"SetThresholdsWithNewRules", "tokens", oncelog.Thresholds{}},

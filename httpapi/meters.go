@@ -18,6 +18,9 @@ import (
 type Meters interface {
 	// CreateMeter returns an [oncelog.ErrFixed] if the meter exists with another definition.
 	CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error)
+	// PreviewMeter and PreviewChange are the dry runs of CreateMeter and ChangeMeter.
+	PreviewMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterPreview, error)
+	PreviewChange(ctx context.Context, name string, c oncelog.MeterChange) (oncelog.MeterPreview, error)
 	// Meters returns all meters, sorted by name.
 	Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error)
 	Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error)
@@ -84,6 +87,39 @@ func (s *Server) createMeter(ctx context.Context, c *call, m oncelog.Meter) (onc
 	c.audit(created, "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window", m.Window,
 		"grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep, "aliases", m.Aliases)
 	return status, nil
+}
+
+// previewMeter handles PUT /meters/{name}?dry_run=true.
+func (s *Server) previewMeter(ctx context.Context, c *call, m oncelog.Meter) (oncelog.MeterPreview, error) {
+	c.actions = nil
+	m.Name = c.name
+	return s.meters.PreviewMeter(ctx, m)
+}
+
+// previewChange handles PATCH /meters/{name}?dry_run=true.
+func (s *Server) previewChange(ctx context.Context, c *call, change oncelog.MeterChange) (oncelog.MeterPreview, error) {
+	c.actions = nil
+	return s.meters.PreviewChange(ctx, c.name, change)
+}
+
+// withDryRun returns the handler for a route whose only parameter is dry_run.
+func withDryRun[In, Out, Preview any](
+	s *Server, change func(context.Context, *call, In) (Out, error), preview func(context.Context, *call, In) (Preview, error),
+) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		p, err := newParams(r, "dry_run")
+		if err != nil {
+			return err
+		}
+		var isDryRun bool
+		if err := p.flag("dry_run", &isDryRun); err != nil {
+			return err
+		}
+		if isDryRun {
+			return takes(s, preview)(w, r)
+		}
+		return takes(s, change)(w, r)
+	}
 }
 
 // changeMeter handles PATCH /meters/{name}.

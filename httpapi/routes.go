@@ -52,8 +52,8 @@ func (s *Server) routes() []section {
 		{`Meters, which keep totals ready and enforce an event's "limits"`, []route{
 			{"GET /meters", read, meterTopics, "list them", "", answers(s, s.listMeters)},
 			{"GET /meters/{name}", read, meterTopics, "show one", "", answers(s, s.meter)},
-			{"PUT /meters/{name}", define, allTopics, "create one", "meter created", takes(s, s.createMeter, noParameters)},
-			{"PATCH /meters/{name}", admin, allTopics, "change or protect it", "meter changed", takes(s, s.changeMeter, noParameters)},
+			{"PUT /meters/{name}", define, allTopics, "create one", "meter created", withDryRun(s, s.createMeter, s.previewMeter)},
+			{"PATCH /meters/{name}", admin, allTopics, "change or protect it", "meter changed", withDryRun(s, s.changeMeter, s.previewChange)},
 			{"DELETE /meters/{name}", admin, allTopics, "remove it", "meter removed", answers(s, s.removeMeter)},
 			{"GET /meters/{name}/totals", read, meterTopics, "read its rows", "", s.timed(s.meterTotals)},
 			{"DELETE /meters/{name}/totals", admin, allTopics, "forget some rows", "rows of a meter forgotten", answers(s, s.forgetRows)},

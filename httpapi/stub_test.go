@@ -411,6 +411,14 @@ func (s *stub) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterSta
 	return status, !s.isBlank, err
 }
 
+func (s *stub) PreviewMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterPreview, error) {
+	return result[oncelog.MeterPreview](s, "PreviewMeter", m)
+}
+
+func (s *stub) PreviewChange(_ context.Context, name string, c oncelog.MeterChange) (oncelog.MeterPreview, error) {
+	return result[oncelog.MeterPreview](s, "PreviewChange", name, c)
+}
+
 func (s *stub) Meters(_ context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error) {
 	return result[[]oncelog.MeterStatus](s, "Meters", c)
 }

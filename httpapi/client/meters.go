@@ -43,8 +43,8 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 // background: [Client.AwaitMeter] waits until it can be used. If the meter exists with another
 // [oncelog.Meter.Keep], that stays, and CreateMeter logs a warning, or passes it to [OnWarning].
 //
-// The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
-// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if no revision of the meter has this definition. It's an
+// The error is an [oncelog.ErrInvalid] if the definition is invalid, would count a recent refund without its charge, or if
+// there are already [oncelog.MaxMeters]. It's an [oncelog.ErrFixed] if no revision of the meter has this definition, and an
 // [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter, unless
 // [oncelog.Meter.After] is set, and if a balance can't be built.
 func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterStatus, error) {
@@ -64,6 +64,33 @@ func (c *Client) ChangeMeter(ctx context.Context, name string, change oncelog.Me
 		return oncelog.MeterStatus{}, err
 	}
 	return c.askMeter(ctx, name, request{method: http.MethodPatch, document: change})
+}
+
+// PreviewMeter is a dry run of [Client.CreateMeter], with the same errors. It also tries the meter on the newest events.
+// If no node has dry runs yet, the error is an [errors.ErrUnsupported].
+func (c *Client) PreviewMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterPreview, error) {
+	if err := m.Validate(); err != nil {
+		return oncelog.MeterPreview{}, err
+	}
+	return c.preview(ctx, http.MethodPut, m.Name, wire.Definition{Meter: m})
+}
+
+// PreviewMeterChange is like [Client.PreviewMeter] for [Client.ChangeMeter]. The meter needn't be ready yet.
+func (c *Client) PreviewMeterChange(ctx context.Context, name string, change oncelog.MeterChange) (oncelog.MeterPreview, error) {
+	if err := change.Validate(); err != nil {
+		return oncelog.MeterPreview{}, err
+	}
+	return c.preview(ctx, http.MethodPatch, name, change)
+}
+
+func (c *Client) preview(ctx context.Context, method, name string, document any) (oncelog.MeterPreview, error) {
+	r, err := meterRequest(method, name, "", url.Values{"dry_run": {"true"}})
+	if err != nil {
+		return oncelog.MeterPreview{}, err
+	}
+	r.document = document
+	r.isDryRun = true
+	return ask(ctx, c, r, wire.Decode[oncelog.MeterPreview])
 }
 
 // SetMeterKeep changes the [oncelog.Meter.Keep] of a meter with a window, and ends its pause after a restore. Rows that

@@ -49,7 +49,7 @@ type request struct {
 	reviewed bool
 	// events is the number of events that the request publishes, or of holds that it places.
 	events int
-	// isDryRun is set for a POST that changes nothing.
+	// isDryRun is set for a request that changes nothing, despite its method.
 	isDryRun bool
 	// isUrgent asks the node to let the events overtake bulk loads.
 	isUrgent bool

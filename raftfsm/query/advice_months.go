@@ -61,15 +61,3 @@ func CheckLastDay(since, until time.Time, written string, zone *time.Location, n
 	}
 	return firstAsError(LastDayWarnings(since, until, written, zone))
 }
-
-// CheckWindow returns an [*Error] if a meter's window, such as 1m, was probably meant as months.
-func CheckWindow(m *oncelog.Meter) error {
-	const shortestMonth = 28 * 24 * time.Hour
-	if keep, _ := ParseDuration(m.Keep); keep < shortestMonth || !isAmong(m.Window, "1m", "2m", "3m", "6m", "12m") {
-		return nil
-	}
-	length, _ := ParseDuration(m.Window)
-	const format = "m means minutes, so totals and limits would start over that often; " +
-		"for a monthly meter, write month, and for minutes, write %.0fs"
-	return &Error{Parameter: "window", Value: m.Window, Detail: fmt.Sprintf(format, length.Seconds())}
-}

@@ -50,3 +50,15 @@ func aliasNames(m *oncelog.Meter) (names []string) {
 	}
 	return names
 }
+
+// HasField reports whether a condition is about a field, in any of its spellings.
+func HasField(condition, field string) bool {
+	pathOf := func(name string) string {
+		if pointer, ok := strings.CutPrefix(name, "/payload/"); ok {
+			return strings.ReplaceAll(pointer, "/", ".")
+		}
+		return strings.TrimPrefix(name, "payload.")
+	}
+	c, err := eval.ParseCondition(condition)
+	return err == nil && pathOf(c.Name) == pathOf(field)
+}

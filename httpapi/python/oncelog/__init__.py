@@ -18,6 +18,7 @@ from ._errors import (
 from ._events import Event
 from ._hold import AsyncHold
 from ._json import dumps, loads_exactly as loads
+from ._meters import MeterPreview
 from ._period import Period, period
 from ._queries import Page, Totals
 from ._receipt import Receipt
@@ -46,6 +47,7 @@ __all__ = [
     "HistoryLine",
     "Hold",
     "Invalid",
+    "MeterPreview",
     "Notice",
     "OverLimit",
     "Page",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 from ._client import AsyncClient
 from ._events import Event
 from ._hold import AsyncHold
+from ._meters import MeterPreview
 from ._queries import Page, Pages, Totals
 from ._receipt import Receipt
 from ._refunds import RefundReceipt
@@ -99,6 +100,16 @@ class Client:
         from now on. Raises Invalid if the meter has another definition, or can't be built.
         """
         run(self._client.create_meter(
+            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after,
+            also=also, keep=keep))
+
+    def preview_meter(
+        self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
+        where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+        after: int | None = None, also: Functions | None = None, keep: str | None = None,
+    ) -> MeterPreview:
+        """Make a dry run of create_meter, which raises the same errors, and tries the meter on the newest events."""
+        return run(self._client.preview_meter(
             name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after,
             also=also, keep=keep))
 

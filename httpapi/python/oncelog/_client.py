@@ -13,6 +13,7 @@ from . import _events, _queries, _settings
 from ._events import Event, complete, encode
 from ._hold import AsyncHold, PendingHold
 from ._json import loads
+from ._meters import MeterPreview, read_preview
 from ._nodes import Nodes
 from ._queries import Page, Pages, Totals, conditions, names, select
 from ._queue import Call
@@ -87,14 +88,21 @@ class AsyncClient:
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
         after: int | None = None, also: Functions | None = None, keep: str | None = None,
     ) -> None:
-        body = _encode_given(
-            topics=names(topics), sum=sum, by=names(by), where=conditions(where), window=window, zone=zone,
-            grants=grants, after=after, keep=keep,
-            also={kind: names(given) for kind, given in also.items()} if also else None)
+        body = _encode_meter(topics, by, where, also, sum=sum, window=window, zone=zone, grants=grants, after=after,
+                             keep=keep)
         path, pause = f"/meters/{quote(name, safe='')}", 0.01
         while not await Call(self._nodes, "PUT", path, body).run(_is_ready):
             await self._nodes.runtime.wait((), pause)
             pause = min(2 * pause, 1)
+
+    async def preview_meter(
+        self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
+        where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+        after: int | None = None, also: Functions | None = None, keep: str | None = None,
+    ) -> MeterPreview:
+        body = _encode_meter(topics, by, where, also, sum=sum, window=window, zone=zone, grants=grants, after=after,
+                             keep=keep)
+        return await Call(self._nodes, "PUT", f"/meters/{quote(name, safe='')}?dry_run=true", body).run(read_preview)
 
     async def meter(self, name: str) -> dict[str, Any]:
         path = f"/meters/{quote(name, safe='')}"
@@ -190,6 +198,13 @@ class AsyncClient:
 
 def _encode_given(**fields: object) -> bytes:
     return encode({field: value for field, value in fields.items() if value is not None})
+
+
+def _encode_meter(
+    topics: Names, by: Names | None, where: Where | None, also: Functions | None, **others: str | int | None,
+) -> bytes:
+    lists = {kind: names(given) for kind, given in also.items()} if also else None
+    return _encode_given(topics=names(topics), by=names(by), where=conditions(where), also=lists, **others)
 
 
 def _is_ready(meter: httpx.Response) -> bool:

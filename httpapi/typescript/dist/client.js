@@ -70,10 +70,7 @@ export class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     async createMeter(name, definition) {
-        const { topics, by, where, also, ...others } = { ...definition };
-        const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
-        const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
-        const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
+        const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body: encodeMeter(definition) };
         const read = ({ headers, text }) => {
             const { ready } = JSON.parse(text);
             if (ready === false)
@@ -87,6 +84,12 @@ export class Client {
         const isReady = () => new Call(this.#cluster, request).run(read);
         for (let pause = 10; !(await isReady()); pause = Math.min(2 * pause, 1000))
             await sleep(pause);
+    }
+    /** Makes a dry run of `createMeter`, which throws the same errors, and tries the meter on the newest events. */
+    async previewMeter(name, definition) {
+        const path = `/meters/${encodeURIComponent(name)}?dry_run=true`;
+        const request = { method: "PUT", path, body: encodeMeter(definition) };
+        return new Call(this.#cluster, request).run(({ text }) => JSON.parse(text));
     }
     /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
     async meter(name) {
@@ -175,4 +178,9 @@ export class Client {
         rejectUnknown(unknown);
         return complete({ topic, payload, event_id: eventId, timestamp, source, limits }, this.#source);
     }
+}
+function encodeMeter(definition) {
+    const { topics, by, where, also, ...others } = { ...definition };
+    const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
+    return stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
 }

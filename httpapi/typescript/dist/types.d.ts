@@ -52,6 +52,19 @@ export interface RefundOptions {
     /** Stores nothing, and returns the status "refundable" instead of "stored". */
     dryRun?: boolean | undefined;
 }
+/** What creating a meter would do. */
+export interface MeterPreview {
+    /** It's false if the meter exists. */
+    differs: boolean;
+    /** Describes the recent events that a balance would start to reject. It's missing if there are none. */
+    rejects?: string;
+    warnings: {
+        code: string;
+        parameter?: string;
+        value?: string;
+        detail: string;
+    }[];
+}
 /** What became of a refund. `topic`, `eventId` and `id` are the refund's own, not the original's. */
 export interface RefundReceipt {
     status: "stored" | "duplicate" | "refundable";

@@ -12,9 +12,9 @@ import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
 import type {
   AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
-  MeterDefinition, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload,
-  PublishOptions, Receipt, RefundOptions, RefundReceipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds,
-  Totals,
+  MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory,
+  PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, SentEvent, Statement,
+  StatementQuery, StoredEvent, Thresholds, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -81,10 +81,7 @@ export class Client {
    * Throws Invalid if the meter has another definition, or can't be built.
    */
   async createMeter(name: string, definition: MeterDefinition): Promise<void> {
-    const { topics, by, where, also, ...others } = { ...definition };
-    const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
-    const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
-    const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
+    const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body: encodeMeter(definition) };
     const read = ({ headers, text }: Response) => {
       const { ready } = JSON.parse(text);
       if (ready === false) return false; // Only the last response is worth a warning.
@@ -95,6 +92,13 @@ export class Client {
     };
     const isReady = () => new Call(this.#cluster, request).run(read);
     for (let pause = 10; !(await isReady()); pause = Math.min(2 * pause, 1000)) await sleep(pause);
+  }
+
+  /** Makes a dry run of `createMeter`, which throws the same errors, and tries the meter on the newest events. */
+  async previewMeter(name: string, definition: MeterDefinition): Promise<MeterPreview> {
+    const path = `/meters/${encodeURIComponent(name)}?dry_run=true`;
+    const request = { method: "PUT", path, body: encodeMeter(definition) };
+    return new Call(this.#cluster, request).run(({ text }) => JSON.parse(text));
   }
 
   /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
@@ -199,4 +203,10 @@ export class Client {
     rejectUnknown(unknown);
     return complete({ topic, payload, event_id: eventId, timestamp, source, limits }, this.#source);
   }
+}
+
+function encodeMeter(definition: MeterDefinition): string {
+  const { topics, by, where, also, ...others } = { ...definition };
+  const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
+  return stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
 }

@@ -63,6 +63,15 @@ export interface RefundOptions {
   dryRun?: boolean | undefined;
 }
 
+/** What creating a meter would do. */
+export interface MeterPreview {
+  /** It's false if the meter exists. */
+  differs: boolean;
+  /** Describes the recent events that a balance would start to reject. It's missing if there are none. */
+  rejects?: string;
+  warnings: { code: string; parameter?: string; value?: string; detail: string }[];
+}
+
 /** What became of a refund. `topic`, `eventId` and `id` are the refund's own, not the original's. */
 export interface RefundReceipt {
   status: "stored" | "duplicate" | "refundable";

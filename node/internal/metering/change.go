@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -22,10 +20,11 @@ func (s *Service) ChangeMeter(
 		return status, false, err
 	}
 	// Even a rejected entry stays in the Raft log, so only a valid change that has an effect is proposed.
-	hasEffect, err = s.checkChange(ctx, m, c)
+	planned, _, err := s.planChange(ctx, m, c)
 	if err != nil {
 		return status, false, err
 	}
+	hasEffect = planned != m.Meter
 	if hasEffect {
 		m, err = s.applyChange(ctx, m, c)
 		if err != nil {
@@ -39,27 +38,24 @@ func (s *Service) ChangeMeter(
 	return s.status(ctx, m), hasEffect, nil
 }
 
-// checkChange reports whether a change would have an effect, or why the meter can't get it.
-func (s *Service) checkChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (hasEffect bool, err error) {
+// planChange checks a change, and returns the meter afterwards. That is m.Meter if the change has no effect.
+func (s *Service) planChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (*meter.Meter, []oncelog.Warning, error) {
 	changed, err := m.Changed(c, 0)
 	if err != nil || changed == m.Meter {
-		return false, err
+		return changed, nil, err
 	}
-	// As at a creation. But what an earlier version has accepted must not block a change of something else.
-	accepted := query.MeterDoubts(&m.Meter.Meter)
-	for _, doubt := range query.MeterDoubts(&changed.Meter) {
-		if !slices.Contains(accepted, doubt) {
-			return false, meter.Invalid(doubt.Parameter, doubt.Value, doubt.Detail)
-		}
+	if err := checkNewDoubts(&m.Meter.Meter, &changed.Meter); err != nil {
+		return nil, nil, err
 	}
-	if err := s.checkNewFields(ctx, &m.Meter.Meter, &changed.Meter); err != nil {
-		return false, err
-	}
-	return true, checkReady(m)
+	warnings, err := s.checkNewFields(ctx, &m.Meter.Meter, &changed.Meter)
+	return changed, warnings, err
 }
 
-// applyChange proposes a change that checkChange has accepted, and returns the meter afterwards.
+// applyChange proposes a change that planChange has accepted, and returns the meter afterwards.
 func (s *Service) applyChange(ctx context.Context, m *meter.State, c oncelog.MeterChange) (*meter.State, error) {
+	if err := checkReady(m); err != nil {
+		return nil, err
+	}
 	err := s.propose(ctx, m.Name, raftfsm.NewChangeMeter(m.Number, c))
 	if errors.Is(err, raftfsm.ErrBadChange) {
 		detail := "has just been changed by another request, which this change no longer fits; read the meter, and try again"

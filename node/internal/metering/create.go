@@ -18,16 +18,13 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 		s.awaitIfReplacing(ctx)
 		return s.status(ctx, existing), false, nil
 	}
-	operation, err := s.planCreation(ctx, m)
+	planned, _, err := s.planCreation(ctx, m)
 	if err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
-	result, err := s.proposeCreation(ctx, operation)
-	if errors.Is(err, raftfsm.ErrMeterFixed) {
-		return oncelog.MeterStatus{}, false, s.explainFixed(ctx, &m)
-	}
+	result, err := s.Cluster.Propose(ctx, raftfsm.NewCreateMeter(planned.Definition))
 	if err != nil {
-		return oncelog.MeterStatus{}, false, explainRejection(&m, err)
+		return oncelog.MeterStatus{}, false, s.explainRejection(ctx, &m, err)
 	}
 	created = result == 1
 	status, err := s.Meter(ctx, m.Name, oncelog.Linearizable)
@@ -47,28 +44,24 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 	return status, created, nil
 }
 
-// proposeCreation proposes a meter, unless this node can tell that it would be rejected or couldn't be built. Even a
-// rejected entry stays in the Raft log and the backups.
-func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operation) (result uint64, err error) {
-	m, err := meter.Decode(0, operation.Argument)
-	if err != nil {
-		return 0, err
-	}
+// checkFits returns an error if this node can tell that a meter would be rejected or couldn't be built. Even a rejected
+// entry stays in the Raft log and the backups.
+func (s *Service) checkFits(m *meter.Meter) error {
 	// The meters are read last. If another request has just created this meter, its grants must not cause a rejection.
 	hadGrants := s.Store.HasTopic(m.Grants)
 	_, lastRemoved := s.Store.RemovedFrom(m.AllTopics())
 	meters := s.Store.MeterSet()
 	// This comes first, because the remedies for the other errors wouldn't help.
 	if meters.Named(m.Name) == nil && !s.Store.KeyHorizon(m.Grants).IsZero() {
-		return 0, raftfsm.ErrGrantsExpired
+		return raftfsm.ErrGrantsExpired
 	}
 	if err := raftfsm.CheckNewMeter(m, meters, hadGrants); err != nil {
-		return 0, err
+		return err
 	}
 	if meters.Named(m.Name) == nil && m.After != nil && lastRemoved > *m.After {
-		return 0, fmt.Errorf("%w: %s", oncelog.ErrRefused, m.WhyNotBuilt(*m.After))
+		return fmt.Errorf("%w: %s", oncelog.ErrRefused, m.WhyNotBuilt(*m.After))
 	}
-	return s.Cluster.Propose(ctx, operation)
+	return nil
 }
 
 // awaitIfReplacing waits for all nodes if a meter may replace one whose removal hasn't returned, or never will. See
@@ -79,46 +72,74 @@ func (s *Service) awaitIfReplacing(ctx context.Context) {
 	}
 }
 
-// planCreation checks a definition, catches up with the log, and returns its operation.
-func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Operation, error) {
+// planCreation catches up with the log, makes all checks of a definition, and returns the meter to propose.
+func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (_ *meter.Meter, warnings []oncelog.Warning, _ error) {
 	definition, err := meter.Define(&m)
 	if err != nil {
-		return raftfsm.Operation{}, err
+		return nil, nil, err
 	}
-	if doubts := query.MeterDoubts(&m); len(doubts) > 0 {
-		return raftfsm.Operation{}, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
+	if err := checkNewDoubts(nil, &m); err != nil {
+		return nil, nil, err
 	}
 	if err := s.Cluster.CatchUp(ctx); err != nil {
-		return raftfsm.Operation{}, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
+		return nil, nil, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
+	}
+	planned, err := s.complete(ctx, m, definition)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := s.checkFits(planned); err != nil {
+		return nil, nil, s.explainRejection(ctx, &m, err)
 	}
 	// A service repeats its definition at each start, whatever has happened to the events.
-	if find(s.Store.Meters(), m.Name) == nil {
-		if mistake, ok := errors.AsType[*query.Error](query.CheckWindow(&m)); ok {
-			return raftfsm.Operation{}, meter.Invalid(mistake.Parameter, mistake.Value, mistake.Detail)
-		}
-		if err := s.checkNewFields(ctx, nil, &m); err != nil {
-			return raftfsm.Operation{}, err
-		}
+	if find(s.Store.Meters(), m.Name) != nil {
+		return planned, nil, nil
 	}
+	if mistake, ok := errors.AsType[*query.Error](query.CheckWindow(&m)); ok {
+		return nil, nil, meter.Invalid(mistake.Parameter, mistake.Value, mistake.Detail)
+	}
+	warnings, err = s.checkNewFields(ctx, nil, &m)
+	if err != nil {
+		return nil, nil, err
+	}
+	aboutRefunds, err := s.checkRefunds(ctx, planned)
+	return planned, append(warnings, aboutRefunds...), err
+}
+
+// complete adds what the node decides to a valid definition.
+func (s *Service) complete(ctx context.Context, m oncelog.Meter, definition []byte) (_ *meter.Meter, err error) {
 	if m.IsBalance() {
 		definition, err = s.defineBalance(m)
 	} else {
 		definition, err = s.definePlain(ctx, m, definition)
 	}
 	if err != nil {
-		return raftfsm.Operation{}, err
+		return nil, err
 	}
-	return raftfsm.NewCreateMeter(definition), nil
+	return meter.Decode(0, definition)
+}
+
+// checkNewDoubts rejects the first doubt that a meter gains. What an earlier version has accepted must not block a change of
+// something else. from is nil for a new meter.
+func checkNewDoubts(from, to *oncelog.Meter) error {
+	doubts := query.MeterDoubts(to)
+	if from != nil {
+		doubts = without(doubts, query.MeterDoubts(from))
+	}
+	if len(doubts) > 0 {
+		return meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
+	}
+	return nil
 }
 
 // checkNewFields rejects a field that is probably misspelled, because a meter would be wrong for its whole life. from is nil
 // for a new meter.
-func (s *Service) checkNewFields(ctx context.Context, from, to *oncelog.Meter) error {
-	_, err := s.Runner.Review(ctx, query.NewFieldsOf(from, to), nil, query.ForTotal)
+func (s *Service) checkNewFields(ctx context.Context, from, to *oncelog.Meter) ([]oncelog.Warning, error) {
+	warnings, err := s.Runner.Review(ctx, query.NewFieldsOf(from, to), nil, query.ForTotal)
 	if mistake, ok := errors.AsType[*query.Error](err); ok {
-		return meter.Invalid(query.ParameterOf(to, mistake), mistake.Value, mistake.Detail)
+		return nil, meter.Invalid(query.ParameterOf(to, mistake), mistake.Value, mistake.Detail)
 	}
-	return err
+	return warnings, err
 }
 
 func hasKeep(m *oncelog.Meter) bool { return m.Keep != "" && m.Keep != oncelog.KeepForever }
@@ -187,9 +208,11 @@ func (s *Service) defineBalance(m oncelog.Meter) ([]byte, error) {
 }
 
 // explainRejection adds the remedy if the state machine has rejected a definition.
-func explainRejection(m *oncelog.Meter, err error) error {
+func (s *Service) explainRejection(ctx context.Context, m *oncelog.Meter, err error) error {
 	const rebuild = `or set "after" (--after) to build the balance from the stored events after that position`
 	switch {
+	case errors.Is(err, raftfsm.ErrMeterFixed):
+		return s.explainFixed(ctx, m)
 	case errors.Is(err, raftfsm.ErrGrantsTaken):
 		return fmt.Errorf("%w: another meter gets its grants from the topic %q; choose a new topic, %s",
 			oncelog.ErrRefused, m.Grants, rebuild)

@@ -156,9 +156,8 @@ func (r *Refunding) findEarlier(ctx context.Context) (none oncelog.Receipt, err 
 
 // findRefund is like findEarlier for some topics of these meters. It goes by keys, because they outlive their events.
 func (r *Refunding) findRefund(ctx context.Context, meters []*meter.State, topics []string) (none oncelog.Receipt, _ error) {
-	own := refundID(r.Key)
-	// The manual has also suggested the other two keys.
-	for _, eventID := range []string{own, "/refund/" + r.EventID, r.EventID + "/cancel"} {
+	ids := oncelog.RefundIDs(r.Key)
+	for _, eventID := range ids {
 		for _, topic := range topics {
 			key := oncelog.Key{Topic: topic, EventID: eventID}
 			id, err := r.positionOf(key)
@@ -169,7 +168,7 @@ func (r *Refunding) findRefund(ctx context.Context, meters []*meter.State, topic
 				continue
 			}
 			isOther := false
-			if eventID != own {
+			if eventID != ids[0] {
 				isOther, err = r.isAboutOtherCharge(ctx, meters, key)
 			}
 			if err != nil || !isOther {

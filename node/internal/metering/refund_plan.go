@@ -2,7 +2,6 @@ package metering
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"math"
 	"slices"
@@ -122,11 +121,8 @@ func (all effects) losses() map[string]string {
 	return amounts
 }
 
-// refundID returns the event_id of an event's refund. It must never change, or an event could be refunded twice. The
-// manual's scripts had the same one in version 0.10.0.
-func refundID(original oncelog.Key) string {
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(original.Topic+"\n"+original.EventID)))
-}
+// refundID returns the event_id that a node gives an event's refund.
+func refundID(original oncelog.Key) string { return oncelog.RefundIDs(original)[0] }
 
 // planRefund returns the event that undoes an original's effects. If it finds none, obstacle is an effect that remains.
 func planRefund(original *oncelog.Record, charge effects, to string) (refund oncelog.Record, obstacle *effect) {

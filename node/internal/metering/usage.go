@@ -43,12 +43,7 @@ func (s *Service) CheckUsage(ctx context.Context, events []oncelog.Event, from S
 // usageFaults returns at most one fault for each event, in their order.
 func (s *Service) usageFaults(events []oncelog.Event, from Sender) (faults []fault, _ error) {
 	meters := s.Store.Meters()
-	var balances []*meter.State
-	for i := range meters {
-		if m := &meters[i]; m.IsBalance() && m.Failure() == "" {
-			balances = append(balances, m)
-		}
-	}
+	balances := balancesAmong(meters)
 	checksSettlements := !from.CantCorrect && s.Store.Holds().Open() > 0
 	if balances == nil && !checksSettlements {
 		return nil, nil
@@ -69,6 +64,16 @@ func (s *Service) usageFaults(events []oncelog.Event, from Sender) (faults []fau
 		}
 	}
 	return faults, nil
+}
+
+// balancesAmong returns the balances that check usage.
+func balancesAmong(meters []meter.State) (balances []*meter.State) {
+	for i := range meters {
+		if m := &meters[i]; m.IsBalance() && m.Failure() == "" {
+			balances = append(balances, m)
+		}
+	}
+	return balances
 }
 
 // mistakeOnBalances returns why the balances must not get an event, or nil.

@@ -22,3 +22,15 @@ func TestAServiceStartsAfterItsMeterHasChanged(t *testing.T) {
 		s.log.call("meter_totals", s.name).returns(`{"rows":[{"count":2,"sum":{"usd":"3"}}]}`)
 	})
 }
+
+func TestADryRunCreatesNoMeter(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(obj{"usd": 1}, obj{"free": true})
+		balance := with{"topics": s.name, "sum": "usd", "grants": s.name + ".grant"}
+		s.log.call("preview_meter", s.name, balance).returns(`{"differs":true,"warnings":[]}`)
+		_, err := s.nodes.log.Meter(s.Context(), s.name, oncelog.Linearizable)
+		require.ErrorIs(s, err, oncelog.ErrNotFound)
+		s.log.call("create_meter", s.name, balance).ok()
+		s.log.call("preview_meter", s.name, balance).returns(`{"differs":false}`)
+	})
+}

@@ -31,12 +31,12 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 	t.Parallel()
 	run := runsAtNewNode(t)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme","cost":5,"status":200}`)
-	run(cli.ExitGood, createWallet+" --after 0")
+	run(cli.ExitGood, createWallet+" --after 0 --yes")
 	require.Regexp(t, `^after +topics +where +aliases\n +0 +usage\n.* isn't protected`, run(cli.ExitGood, "meter change wallet").out)
 	for _, c := range [][2]string{
 		{"--alias usd=cost", `^warning: a negative amount in cost can create credit, and schemas ignore aliases.*\n$`},
 		{"--topic usage,batch", `^warning: .*needs batch too.*403.*erase --meters.*\nwarning: a negative amount in batch.*\n.*no such topic\n$`},
-		{"--where state<400", `^warning: .* is free.*422.*final refusal.*\nwarning: --where "state<400": none of.*\n$`},
+		{"--where state<400", `^warning: .* is free.*422.*final refusal.*\nwarning: --where "state<400": no event has the field.*\n$`},
 		{"--where state<400 --alias usd=cost --topic batch,usage", `^$`},
 		{"--where state<400 --where payload.usd>0", `^warning: .*usd>0" ignores aliases.*only cost can be free`},
 		{"--where payload.usd>0", `^warning: .*"state<400" no longer applies`},
@@ -45,7 +45,7 @@ func TestMeterChangeWarnsOfEachRisk(t *testing.T) {
 		{"--alias ''", `^warning: an event with only cost now adds nothing to usd`},
 	} {
 		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet --dry-run "+c[0]).err, c[0])
-		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet "+c[0]).err, c[0])
+		assert.Regexp(t, c[1], run(cli.ExitGood, "meter change wallet --yes "+c[0]).err, c[0])
 	}
 	const revisions = `after  topics        where                     aliases
     0  usage
@@ -95,7 +95,7 @@ the meter wallet is protected against removal
 	for _, typo := range []string{"stauts<400", "stauts<300 --dry-run"} {
 		assert.Contains(t, run(cli.ExitUsage, "meter change wallet --where "+typo).err, `did you mean "status"?`)
 	}
-	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, "check the spelling")
+	assert.Contains(t, run(cli.ExitGood, "meter change wallet --where state<400").err, `has the field "state"`)
 }
 
 func TestANewConditionDoesNotDropTheOldOne(t *testing.T) {

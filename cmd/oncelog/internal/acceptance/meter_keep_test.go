@@ -28,7 +28,7 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	publish := func(age time.Duration) {
 		good(t, "", args("publish -t call {} --timestamp "+time.Now().Add(-age).Format(time.RFC3339))...)
 	}
-	require.Contains(t, said("meter create rpm -t call --window minute"), "--keep: must be a duration")
+	require.Contains(t, said("meter create rpm -t call --window minute"), "--keep must be a duration")
 	good(t, "", args("meter create rpm -t call --window minute --keep 5h")...)
 	for _, hours := range []time.Duration{0, 3, 4} {
 		publish(hours * time.Hour)

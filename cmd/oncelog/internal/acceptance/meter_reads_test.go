@@ -123,7 +123,7 @@ func TestMeterShowOnlyPointsAtEventsThatExist(t *testing.T) {
 	t.Parallel()
 	run := runsAtNewNode(t)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme"}`)
-	run(cli.ExitGood, createWallet+" --after 0")
+	run(cli.ExitGood, createWallet+" --after 0 --yes")
 	run(cli.ExitGood, `publish -t grant {"customer":"acme","usd":1,"expires":"never"}`)
 	run(cli.ExitGood, `publish -t usage {"customer":"acme","usd":1}`)
 	run(cli.ExitGood, "meter create euros -t grant --sum eur")

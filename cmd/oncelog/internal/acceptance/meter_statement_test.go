@@ -154,6 +154,6 @@ func TestMeterCreateWarnsOfTheGrantsThatABalanceLacks(t *testing.T) {
 	address, _ := startNode(t)
 	good(t, "", "publish", "--topic", "grant", `{"usd":5}`, "--targets", address)
 	r := do(t, "", strings.Fields("meter create wallet -t usage --sum usd --grants grant --after 1 --targets "+address)...)
-	require.Equal(t, cli.ExitGood, r.status)
-	require.Regexp(t, `(?s)leaves out 1 grant up to position 1.*may now reject new grants`, r.err)
+	require.Equal(t, cli.ExitUsage, r.status)
+	require.Regexp(t, `(?s)leaves out 1 grant up to position 1.*would reject 1 of 1 recent grant.*--yes`, r.err)
 }

@@ -45,7 +45,7 @@ func TestMeterCommands(t *testing.T) {
 		"week        count\n2026-03-23      0\n2026-03-30      1\n2026-04-06      0\n")
 	want("", words{"meter", "show", "daily", "--window=6h"}, cli.ExitFailed, "shorter than the meter's own window")
 	want("", words{"meter", "remove", "daily"}, cli.ExitGood)
-	want("", words{"meter", "create", "typo", "-t=usage", "--by=custmer"}, cli.ExitFailed, `did you mean "customer"?`)
+	want("", words{"meter", "create", "typo", "-t=usage", "--by=custmer"}, cli.ExitUsage, `did you mean "customer"?`)
 	want("", words{"meter", "create", "typo", "-t=usage", "--by=client"}, cli.ExitGood, "warning", `no event has the field "client"`)
 	want("", words{"meter", "remove", "typo"}, cli.ExitGood, "the meter typo is removed")
 

@@ -63,20 +63,18 @@ func (s shop) createAMeterThatOnlyCountsTheRefund() {
 	s.store("usage", "failed", "2026-12-01", `{"customer":"acme","usd":10,"status":500}`)
 	s.run("refund -t usage --event-id failed --yes", cli.ExitGood)
 
-	const warning = "counts the refund in event 3, but not its charge (event 2)"
-	s.run("meter create new -t usage,refund --sum usd --where status!=500", cli.ExitGood, warning)
-	s.run("meter remove new --yes", cli.ExitGood)
+	const pair = "count the refund in event 3, but not its charge (event 2)"
+	s.run("meter create new -t usage,refund --sum usd --where status!=500", cli.ExitUsage, pair)
 	file := filepath.Join(s.TempDir(), "definitions.toml")
 	require.NoError(s, os.WriteFile(file, []byte("[meter.new]\ntopic = ['usage', 'refund']\nsum = 'usd'\nwhere = ['status!=500']\n"), 0o600))
-	s.run("apply --dry-run "+file, cli.ExitGood, warning)
-	s.run("meter create new -t usage,refund --sum usd --grants grant --after 2", cli.ExitGood, warning)
-	s.run("meter remove new --yes", cli.ExitGood)
+	s.run("apply --dry-run "+file, cli.ExitFailed, pair)
+	s.run("meter create new -t usage,refund --sum usd --grants grant --after 2", cli.ExitUsage, pair)
 	for _, flags := range []string{"-t refund", "-t usage,refund --where status=200", "-t usage,refund --where status!=500 --grants gift"} {
 		require.NotContains(s, s.run("meter create new --sum usd "+flags, cli.ExitGood), "its charge")
 		s.run("meter remove new --yes", cli.ExitGood)
 	}
 
-	// This is the remedy. A service may then repeat its definition.
+	// A service may repeat its definition after a change.
 	const create = "meter create new -t usage,refund --sum usd"
 	require.NotContains(s, s.run(create, cli.ExitGood), "its charge")
 	s.run("meter change new --where status!=500", cli.ExitGood)

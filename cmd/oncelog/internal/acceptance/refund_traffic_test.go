@@ -60,7 +60,7 @@ func TestWarningsAboutRefundsReadNoChargesOfOtherGroups(t *testing.T) {
 	run := func(line string) string {
 		read.Store(0)
 		printed := s.run(line, cli.ExitGood)
-		assert.Less(t, read.Load(), int64(others/4), line) // "meter create" reads a sample of 200
+		assert.Less(t, read.Load(), int64(others/4), line)
 		return printed
 	}
 	const refund = "refund -t usage --yes --event-id "
@@ -69,8 +69,7 @@ func TestWarningsAboutRefundsReadNoChargesOfOtherGroups(t *testing.T) {
 	const create = "meter create new -t usage,refund --sum usd --by customer "
 	require.NotContains(t, run(create), "its charge")
 	s.run("meter remove new --yes", cli.ExitGood)
-	require.Contains(t, run(create+"--where id!=c7"), "but not its charge")
-	s.run("meter remove new --yes", cli.ExitGood)
+	s.run(create+"--where id!=c7", cli.ExitUsage, "but not its charge")
 
 	require.NotContains(t, run(refund+"a1"), "warning", "the first refund is another customer's")
 	require.NotContains(t, run(refund+"a2"), "warning", "the second refund is another charge's")

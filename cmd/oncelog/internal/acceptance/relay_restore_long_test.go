@@ -108,7 +108,7 @@ func TestAResendKeepsUsageThatTheRestoredBalanceCannotCount(t *testing.T) {
 	r.Query(fmt.Sprintf(insertOdd, "odd"))
 	r.awaitSent()
 	restored := r.restore()
-	good(t, "", "meter", "create", "wallet", "-t=order", "--sum=usd", "--by=customer", "--grants=grant", "--targets="+restored)
+	good(t, "", "meter", "create", "wallet", "-t=order", "--sum=usd", "--by=customer", "--grants=grant", "--yes", "--targets="+restored)
 	r.point(restored)
 	r.requireLog(restored, "1 2 3 odd")
 

@@ -25,7 +25,7 @@ func (p *Plan) Apply(ctx context.Context, c *console.Console, log *client.Client
 		return err
 	}
 	// Counting can take hours. If someone has lengthened a rule or restored the log since, a harmless step is now a loss.
-	now, err := readState(ctx, log, p.file)
+	now, err := readState(ctx, log)
 	if err != nil {
 		return err
 	}

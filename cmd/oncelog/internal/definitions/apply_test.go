@@ -69,7 +69,7 @@ func withTraps(next *atomic.Pointer[trap]) clustertest.Option {
 		c.Middleware = func(api http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				var caught *trap
-				if r.Method == http.MethodPut {
+				if r.Method == http.MethodPut && !r.URL.Query().Has("dry_run") {
 					caught = next.Swap(nil)
 				}
 				if caught == nil {
@@ -251,7 +251,8 @@ func TestAPlanTriesANewBalanceOnTheStoredGrants(t *testing.T) {
 	require.NoError(t, p.Check(false))
 
 	p = planOf(t, log, balance+"grants = 'grant' | after = 10")
-	require.Empty(t, p.Warnings)
+	require.Len(t, p.Warnings, 1)
+	require.Contains(t, p.Warnings.Error(), "if this replaces a balance")
 	require.NoError(t, p.Apply(t.Context(), silent(), log, false))
 
 	// The older balance still decides which grants are rejected.
@@ -291,4 +292,38 @@ func TestAPlanWarnsOfAConditionOnARenamedAmount(t *testing.T) {
 		require.NoError(t, apply(t.Context(), log, fileOf(t, has), true))
 		assert.Equal(t, has != both, strings.Contains(planOf(t, log, both).Warnings.Error(), `"n>0" ignores aliases`), has)
 	}
+}
+
+func TestAPlanHasTheProblemsThatTheNodeFinds(t *testing.T) {
+	t.Parallel()
+	testenv.SkipShort(t)
+	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithClock(time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)))
+	log := c.Client()
+	const existing = `meter.watched = {topic = 'a', thresholds = {notices = 'notices', total = 99}}
+		meter.wide.topic = ['a*', 'b'] | meter.old.topic = 'a' | retention.trimmed.max-age = '1d'`
+	require.NoError(t, apply(t.Context(), log, fileOf(t, existing), true))
+	publish(t, log, "a", "trimmed")
+	for i := 1; i < oncelog.MaxMeterRevisions; i++ {
+		_, err := log.ChangeMeter(t.Context(), "old", oncelog.MeterChange{Where: []string{fmt.Sprint("n!=", i)}})
+		require.NoError(t, err)
+	}
+	c.Advance(72 * time.Hour)
+
+	const balance = "[meter.m] | topic = 'b' | sum = 'n' | "
+	for text, want := range map[string]string{
+		"[meter.m] | topic = 'a' | window = 'minute'":     "f:1: meter m: keep must be a duration",
+		"[meter.wide] | topic = ['a', 'b']":               `f:2: meter wide: topic must still select "a\*"`,
+		"[meter.watched] | topic = '*'":                   "f:2: .* its own notices",
+		`[meter.watched] | topic = 'a' | where = "a='x'"`: "f:3: meter watched: where",
+		"[meter.old] | topic = 'a' | where = 'n>0'":       "f:1: .* 100 revisions",
+		balance + "grants = 'a'":                          "f:1: .* has already had events.*after",
+		balance + "grants = 'notices'":                    "f:1: .* its notices",
+		balance + "grants = 'trimmed' | after = 0":        "f:1: .* retention has removed",
+		balance + "grants = 'g' | after = 99":             "f:5: .* ends at position 20",
+	} {
+		assert.Regexp(t, "^"+want, planOf(t, log, text).Problems.Error(), text)
+	}
+	assert.Regexp(t, "will lack 10 events that retention has removed", planOf(t, log, "meter.m.topic = 'trimmed'").Warnings.Error())
+	// An earlier step frees the topic of notices.
+	require.NoError(t, apply(t.Context(), log, fileOf(t, "meter.watched = {topic = '*', thresholds.off = true}"), true))
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -49,8 +48,8 @@ func (s *state) text() string {
 	}
 	for _, r := range s.rules {
 		keys := ruleKeys(&r)
-		if age := flagtype.DurationText(r.MaxAge); cli.CheckRuleMinutes(age, "") != nil {
-			find(keys, func(k key) bool { return k.name == "max-age" }).field = new(cli.InSeconds(age))
+		if age := flagtype.DurationText(r.MaxAge); query.CheckRuleMinutes(age, "") != nil {
+			find(keys, func(k key) bool { return k.name == "max-age" }).field = new(query.InSeconds(age))
 		}
 		text := tableText(keys, kindRule, ruleName(r))
 		if r.Validate() != nil { // Earlier versions accepted a * as part of a topic's name.
@@ -69,10 +68,10 @@ func (s *state) exported(m oncelog.Meter) *oncelog.Meter {
 		m.Keep = cmp.Or(m.Keep, oncelog.KeepForever)
 	}
 	if query.CheckWindow(&m) != nil {
-		m.Window = cli.InSeconds(m.Window)
+		m.Window = query.InSeconds(m.Window)
 	}
-	if cli.CheckKeepMinutes(&m, m.Keep) != nil {
-		m.Keep = cli.InSeconds(m.Keep)
+	if query.CheckKeepMinutes(&m, m.Keep) != nil {
+		m.Keep = query.InSeconds(m.Keep)
 	}
 	sharesGrants := func(other oncelog.MeterStatus) bool { return other.Name != m.Name && other.Grants == m.Grants }
 	if m.IsBalance() && slices.ContainsFunc(s.meters, sharesGrants) {

@@ -59,7 +59,7 @@ type Plan struct {
 
 // NewPlan compares a file with a cluster, and tries the changes on the stored events. It changes nothing.
 func NewPlan(ctx context.Context, log *client.Client, f *File) (*Plan, error) {
-	s, err := readState(ctx, log, f)
+	s, err := readState(ctx, log)
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +75,7 @@ func NewPlan(ctx context.Context, log *client.Client, f *File) (*Plan, error) {
 		p.tryKeep(ctx, log, m)
 	}
 	p.tryRules(ctx, cluster)
+	p.Problems.sort()
 	return p, nil
 }
 
@@ -154,7 +155,7 @@ func (p *Plan) addWarnings(t table, warnings []preview.Warning) {
 		if w.Unprotected != "" {
 			w.Detail += "; prevent its removal with protect = true"
 		}
-		p.warn(t, w.Key, "%s", w.Warning)
+		p.warn(t, KeyOf("/"+w.Key), "%s", w.Warning)
 	}
 }
 

@@ -1,14 +1,6 @@
 package definitions
 
-import (
-	"slices"
-	"strings"
-
-	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
-	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
-)
+import "github.com/oncelog/oncelog"
 
 // protectKey is a key of a meter's table. It isn't among the meterKeys, because it's no part of a definition.
 const protectKey = "protect"
@@ -33,9 +25,6 @@ func (p *Plan) planChange(m listed[oncelog.Meter]) {
 		case "alias":
 			change.Aliases = want.Aliases
 		}
-	}
-	if len(changed) > 0 {
-		p.checkRevision(m, has)
 	}
 	if protect, isListed := m.values[protectKey].(bool); isListed && protect != has.Protected {
 		change.Protected = &protect
@@ -63,33 +52,6 @@ func revised(has, want oncelog.Meter) oncelog.Meter {
 		has.Aliases = want.Aliases
 	}
 	return has
-}
-
-// checkRevision finds the reasons for which a node would reject a new revision.
-func (p *Plan) checkRevision(m listed[oncelog.Meter], has *oncelog.MeterStatus) {
-	want := revised(has.Meter, m.want)
-	// What an earlier version has accepted must not prevent a change of something else.
-	accepted := query.MeterDoubts(&has.Meter)
-	for _, doubt := range query.MeterDoubts(&want) {
-		if !slices.Contains(accepted, doubt) {
-			p.Problems = append(p.Problems, m.blame(preview.AsError(doubt))...)
-		}
-	}
-	p.Problems = append(p.Problems, m.blame(want.Validate())...) // what stays counts toward the size
-	if dropped := preview.TopicsBeyond(has.Topics, want.Topics); len(dropped) > 0 {
-		p.refuse(m.table, "topic", "topics can only be added, so keep %s in the list; to stop counting a topic, "+
-			`add a condition such as "topic!=batch"`, strings.Join(dropped, ", "))
-	}
-	if len(has.Revisions) >= oncelog.MaxMeterRevisions {
-		p.refuse(m.table, "", "a meter can have %d revisions; add a second meter with a new name", oncelog.MaxMeterRevisions)
-	}
-	// The file's own thresholds were checked when it was read.
-	if has.Thresholds.IsZero() || m.values[thresholdsKey] != nil {
-		return
-	}
-	if _, err := meter.NormalizeThresholds(&want, has.Thresholds); err != nil {
-		p.refuse(m.table, "topic", "the meter stores its notices in the topic %q, so it can't count that topic", has.Thresholds.Notices)
-	}
 }
 
 // listOmittedRevision lists the conditions, aliases and protection that only the cluster has for a meter.

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -39,8 +40,8 @@ func (p *Plan) planMeter(m listed[oncelog.Meter]) {
 	switch changed := differences(meterKeys, fixedPartOf(has.Meter), fixedPartOf(m.want)); {
 	case len(changed) > 0:
 		remedy := "add a second meter with a new name"
-		if removed := p.state.removed[m.name]; removed > 0 {
-			remedy += ", which would lack " + english.Count(removed, "event") + " that retention has removed"
+		if removed := p.state.removedFrom(m.want.AllTopics()); removed > 0 {
+			remedy += ", which would lack " + english.Count(removed, "event") + " that the log no longer has"
 		}
 		p.refuse(m.table, changed[0].key, "a meter's %s can't change (%s); %s", changed[0].key, describe(changed), remedy)
 	case has.Failure != "":
@@ -69,11 +70,12 @@ func definitionOf(m oncelog.Meter) oncelog.Meter {
 }
 
 func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
-	p.Problems = append(p.Problems, m.blame(preview.CheckMeter(m.want, true))...)
-	p.Problems = append(p.Problems, m.blame(query.CheckWindow(&m.want))...)
 	p.checkKeep(m)
-	if m.want.IsBalance() {
-		p.checkNewBalance(m)
+	// A dry run only knows the balances that exist.
+	sharesGrants := func(other oncelog.MeterStatus) bool { return other.Grants == m.want.Grants }
+	if m.want.IsBalance() && m.want.After == nil && slices.ContainsFunc(p.plannedMeters()[len(p.state.meters):], sharesGrants) {
+		p.refuse(m.table, "grants", "another balance of the file gets its grants from the topic %q; "+
+			"choose a new topic, or add after = 0 to build the balance from all stored events", m.want.Grants)
 	}
 	var stored uint64
 	for _, t := range p.state.stats.Topics {
@@ -91,46 +93,42 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	default:
 		step.Detail = fmt.Sprintf("counts the stored events after position %d", *m.want.After)
 	}
-	if removed := p.state.removed[m.name]; removed > 0 && !m.want.IsBalance() {
-		p.warn(m.table, "", "it will lack %s that retention has removed", english.Count(removed, "event"))
-	}
 	p.add(m.table, step)
 }
 
-// tryMeter tries a new or changed meter on recent events, because wrong totals can't be corrected later.
+// tryMeter adds the result of the node's dry run of a new or changed meter.
 func (p *Plan) tryMeter(ctx context.Context, cluster *preview.Cluster, m listed[oncelog.Meter]) error {
-	if has := p.state.meter(m.name); has != nil {
-		want := revised(has.Meter, m.want)
-		isRevised := len(differences(meterKeys, definitionOf(has.Meter), definitionOf(want))) > 0
-		if isRevised && p.checkFields(ctx, cluster.Log, m, &has.Meter, &want) {
-			p.addWarnings(m.table, cluster.Change(ctx, &has.Meter, &want).Warnings)
-		}
+	var tried oncelog.MeterPreview
+	var from oncelog.TopicPatterns
+	var err error
+	step, has := stepOf[oncelog.MeterChange](p, m.name), p.state.meter(m.name)
+	switch {
+	case has == nil:
+		step = stepOf[oncelog.Meter](p, m.name)
+		tried, err = preview.EvenIfOutdated(cluster.Log.PreviewMeter(ctx, m.want))
+	case step == nil || !p.state.may(access.Admin): // The missing right is a problem already.
+		return nil
+	case stepOf[oncelog.Thresholds](p, m.name) != nil && !has.Thresholds.IsZero() && m.want.Topics.Match(has.Thresholds.Notices):
+		p.warn(m.table, "topic", "the change can't be checked in advance, because the meter's notices must first leave their topic")
+		return nil
+	default:
+		from = has.Topics
+		tried, err = preview.EvenIfOutdated(cluster.Log.PreviewMeterChange(ctx, m.name, step.sets.(oncelog.MeterChange)))
+	}
+	if errors.Is(err, oncelog.ErrInvalid) || errors.Is(err, oncelog.ErrRefused) {
+		p.Problems = append(p.Problems, m.blame(err)...)
 		return nil
 	}
-	if !p.checkFields(ctx, cluster.Log, m, nil, &m.want) {
-		return nil
+	if err != nil {
+		return fmt.Errorf("trying the meter %s: %w", m.name, err)
 	}
-	plan, err := cluster.NewMeter(ctx, &m.want)
-	if err != nil && len(p.Problems) == 0 { // After a problem, the definition may be invalid.
-		return fmt.Errorf("trying the grants of %s: %w", m.name, err)
-	}
+	plan := cluster.Meter(tried, from, m.want.Topics)
 	p.addWarnings(m.table, plan.Warnings)
 	if plan.Loss {
-		step := stepOf[oncelog.Meter](p, m.name)
 		step.Loss = true
-		step.Detail += ", rejects " + plan.Rejected
+		step.Detail = strings.TrimPrefix(step.Detail+", rejects "+tried.Rejects, ", ")
 	}
 	return nil
-}
-
-// checkFields refuses a meter with a misspelled field. After any other error, the step itself still gets the node's verdict.
-func (p *Plan) checkFields(ctx context.Context, log *client.Client, m listed[oncelog.Meter], from, to *oncelog.Meter) (ok bool) {
-	err := preview.CheckFields(ctx, log, from, to)
-	if errors.Is(err, oncelog.ErrInvalidQuery) {
-		p.Problems = append(p.Problems, m.blame(err)...)
-		return false
-	}
-	return true
 }
 
 // plannedMeters returns the meters that exist after the steps so far, with the topics and the protection that they have then.
@@ -205,5 +203,5 @@ func keepOf(m oncelog.Meter) time.Duration {
 
 // checkKeep rejects minutes that were probably meant as months.
 func (p *Plan) checkKeep(m listed[oncelog.Meter]) {
-	p.Problems = append(p.Problems, m.blame(cli.CheckKeepMinutes(&m.want, m.want.Keep))...)
+	p.Problems = append(p.Problems, m.blame(query.CheckKeepMinutes(&m.want, m.want.Keep))...)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // maxRules is raftfsm.MaxRules, which clients can't import.
@@ -34,7 +35,7 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 	p.needNoPause(r.table, "")
 	maxAge, _ := r.values["max-age"].(string)
 	keepKeys, _ := r.values["keep-keys"].(string)
-	p.Problems = append(p.Problems, r.blame(cli.CheckRuleMinutes(maxAge, keepKeys))...)
+	p.Problems = append(p.Problems, r.blame(query.CheckRuleMinutes(maxAge, keepKeys))...)
 }
 
 func (f *File) wantedRules() (all []oncelog.RetentionRule) {

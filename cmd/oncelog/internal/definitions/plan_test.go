@@ -78,10 +78,7 @@ func TestPlans(t *testing.T) {
 	full := watched("a", "b", "c", "d")
 	asDefiner := func(s *state) { s.rights = []access.Right{access.Define} }
 	paused := func(s *state) { s.rules[0].Resting = true }
-	trimmed := func(s *state) { s.removed = map[string]uint64{"m": 7} }
-	lostUsage := func(s *state) {
-		s.stats.Topics = []oncelog.TopicStats{{Topic: "a", Count: 2, Retained: 1}, {Topic: "g"}}
-	}
+	trimmed := func(s *state) { s.stats.Topics = []oncelog.TopicStats{{Topic: "a", Count: 8, Retained: 1}} }
 	for name, c := range map[string]struct {
 		has, file, want string
 		prepare         func(*state)
@@ -92,7 +89,6 @@ func TestPlans(t *testing.T) {
 
 		"other spellings": {kept + "where = ['a=1', 'b=2']", "[meter.m] | topic = ['a'] | window = '60s' | zone = 'UTC' | keep = '120m' | where = ['b == 2', 'a=1']", "$", nil},
 		"omitted keep":    {kept, meter, "leave m its keep of 2h isn't in the file$", nil},
-		"missing keep":    {"", meter, "f:1: meter m: keep: must be a duration", nil},
 		"first keep":      {"", kept, "create m", asDefiner},
 		"shorter keep":    {kept, meter + "keep = '1h'", "LOSS m keep 2h to 1h", nil},
 		"longer keep":     {kept, meter + "keep = '3h'", "change m", nil},
@@ -103,16 +99,12 @@ func TestPlans(t *testing.T) {
 
 		"added topic":         {"meter.m.topic = 'a'", "meter.m.topic = ['b', 'a']", `LOSS m topic \["a"\] to \["a", "b"\]$`, nil},
 		"wider prefix":        {"meter.m.topic = ['ab', 'ac*']", "meter.m.topic = 'a*'", "LOSS m topic", nil},
-		"dropped topic":       {"meter.m.topic = ['a*', 'b']", "meter.m.topic = ['a', 'b']", `f:1: .* only be added, so keep a\* in`, nil},
-		"counted notices":     {watched("a"), "meter.a.topic = '*'", `f:1: .* notices in the topic "g"`, nil},
 		"freed notices":       {watched("a"), "meter.a = {topic = '*', thresholds.off = true}", "change a off; LOSS a topic", nil},
 		"same revision":       {revised + "protect = true", revised + "protect = true", "$", asDefiner},
 		"omitted revision":    {revised + "protect = true", summing, `leave m where .* isn't in the file; leave m alias .*; leave m its protection`, nil},
 		"cleared lists":       {revised, summing + "where = [] | alias = []", `LOSS m where \["a=1"\] to none, alias .* to none$`, nil},
 		"order of aliases":    {revised, summing + "alias = ['n=y', 'n=x']", "LOSS m alias", nil},
-		"doubtful condition":  {summing, summing + `where = "a='x'"`, "f:4: meter m: where", nil},
 		"revision as definer": {summing, summing + "where = 'a=1'", "f:4: .* admin", asDefiner},
-		"last revision":       {summing, revised, "f:1: .* 100 revisions", func(s *state) { s.meters[0].Revisions = make([]oncelog.MeterRevision, 100) }},
 		"first aliases":       {"", revised + "protect = false", "create m$", asDefiner},
 		"protection":          {summing, summing + "protect = true", "change m protect$", nil},
 		"new protected meter": {"", summing + "protect = true | " + rule, `create m; change m protect; LOSS a\*`, nil},
@@ -120,20 +112,15 @@ func TestPlans(t *testing.T) {
 		"ended protection":    {summing + "protect = true", summing + "protect = false", "LOSS m no longer protect$", nil},
 		"unlisted, protected": {summing + "protect = true", "", "leave m not in the file$", nil},
 
-		"shared grants":     {"", "[meter.m]" + balance + "after = 0 | [meter.n]" + balance, "create n; create m", nil},
-		"taken grants":      {"", "[meter.m]" + balance + "[meter.n]" + balance, "f:8: .* add after = 0", nil},
-		"stored grants":     {"", "[meter.m]" + balance, "f:4: .* add after = 0", func(s *state) { s.stats.Topics = []oncelog.TopicStats{{Topic: "g"}} }},
-		"removed grants":    {"", "[meter.m]" + balance + "after = 0", "f:5: .* has removed", trimmed},
-		"no rebuild":        {"", "[meter.m]" + balance, "f:4: .* choose a new topic; the balance can't count all events", lostUsage},
-		"no rebuild from 0": {"", "[meter.m]" + balance + "after = 9", "f:5: .* but not 0", lostUsage},
-		"later positions":   {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
-		"beyond the log":    {"", consumer + "after = 9", "f:2: .* last position", nil},
+		"shared grants":   {"", "[meter.m]" + balance + "after = 0 | [meter.n]" + balance, "create n; create m", nil},
+		"taken grants":    {"", "[meter.m]" + balance + "[meter.n]" + balance, "f:8: .* add after = 0", nil},
+		"later positions": {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
+		"beyond the log":  {"", consumer + "after = 9", "f:2: .* last position", nil},
 
 		"omitted thresholds":    {watched("a"), "meter.a.topic = 'a'", "leave a its thresholds aren't in the file$", nil},
 		"thresholds as definer": {"", watched("a"), "f:1: .* admin", asDefiner},
 		"too many thresholds":   {full, watched("e"), "f:1: .* only 4 meters", nil},
 		"moved thresholds":      {full, watched("e") + "meter.a = {topic = 'a', thresholds.off = true}", "create e; change a off; create e notices g", nil},
-		"notices as grants":     {watched("a"), "[meter.m]" + balance, "f:4: .* its notices", nil},
 		"grants as notices":     {"", watched("a") + "[meter.m]" + balance, "f:1: .* a balance's grants", nil},
 
 		"omitted settings":     {consumer + "lease = '5s' | lanes = 2 | attempts = 3 | topic = '*'", consumer, "leave c lease 5s isn't in the file; leave c attempts 3 isn't in the file$", nil},

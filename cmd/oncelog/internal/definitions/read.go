@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/textfile"
 	"github.com/oncelog/oncelog/node/schema"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -170,15 +171,26 @@ func (t table) blame(err error) (problems Problems) {
 		}
 		return Problems{t.problem(bad.Parameter, "%v", bad)}
 	}
-	invalid, ok := errors.AsType[*oncelog.ValidationError](err)
-	if !ok {
+	fields := FieldsOf(err)
+	if len(fields) == 0 {
 		return Problems{t.problem("", "%v", err)}
 	}
-	for _, field := range invalid.Fields {
+	for _, field := range fields {
 		key := KeyOf(field.Pointer)
 		problems = append(problems, t.problem(key, "%s", strings.TrimSpace(key+" "+keyNames.Replace(field.Detail))))
 	}
 	return problems
+}
+
+// FieldsOf returns the faults in a request that the client or a node has found invalid, or nil.
+func FieldsOf(err error) []oncelog.FieldError {
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		return invalid.Fields
+	}
+	if p, ok := errors.AsType[*wire.Problem](err); ok {
+		return p.Errors
+	}
+	return nil
 }
 
 func (f *File) addSchema(t table) Problems {
@@ -221,7 +233,7 @@ func (f *File) addMeter(t table) Problems {
 	if thresholds != nil && len(t.values) == 1 {
 		return Problems{t.problem("", "the file only has its thresholds; correct the name, or add %s", header(t.kind, t.name))}
 	}
-	if err := preview.CheckMeter(m, false); err != nil {
+	if err := checkMeter(m); err != nil {
 		return t.blame(err)
 	}
 	f.meters = append(f.meters, listed[oncelog.Meter]{t, m})
@@ -229,6 +241,18 @@ func (f *File) addMeter(t table) Problems {
 		return nil
 	}
 	return f.addThresholds(f.meters[len(f.meters)-1], thresholds)
+}
+
+// checkMeter returns an error unless a plan can compare a definition with a cluster's. The node checks the rest.
+func checkMeter(m oncelog.Meter) error {
+	if err := m.Validate(); err != nil {
+		return err
+	}
+	if m.Keep == "" && m.Window != "" {
+		m.Keep = "1d" // stands for that of an existing meter
+	}
+	_, err := preview.Compile(&m)
+	return err
 }
 
 func (f *File) addConsumer(t table) Problems {

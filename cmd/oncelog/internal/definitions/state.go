@@ -19,10 +19,8 @@ type state struct {
 	consumers []oncelog.Consumer
 	rules     []oncelog.RetentionRule
 
-	// The fields below are only set by readState.
+	// stats is only set by readState.
 	stats oncelog.Stats
-	// removed has, for each of the file's meters, how many removed events it would lack if it were created now.
-	removed map[string]uint64
 }
 
 func (s *state) may(right access.Right) bool {
@@ -58,33 +56,13 @@ func readDefinitions(ctx context.Context, log *client.Client) (_ *state, err err
 	return &s, err
 }
 
-func readState(ctx context.Context, log *client.Client, f *File) (*state, error) {
+func readState(ctx context.Context, log *client.Client) (*state, error) {
 	s, err := readDefinitions(ctx, log)
 	if err != nil {
 		return nil, err
 	}
 	s.stats, err = log.Stats(ctx, oncelog.Linearizable)
-	if err != nil {
-		return nil, err
-	}
-	s.removed = make(map[string]uint64)
-	for _, m := range f.meters {
-		var after uint64
-		if m.want.After != nil {
-			after = *m.want.After
-		}
-		if s.stats.Retained == s.stats.Unique || after >= s.stats.Unique {
-			continue
-		}
-		// Removed doesn't depend on the end of the range, so it's enough to scan one event.
-		one := oncelog.Query{Allowed: m.want.AllTopics(), After: after, Before: after + 2}
-		totals, err := log.Aggregate(ctx, oncelog.Aggregation{Query: one}, oncelog.Linearizable)
-		if err != nil {
-			return nil, err
-		}
-		s.removed[m.name] = totals.Removed
-	}
-	return s, nil
+	return s, err
 }
 
 // find returns the first element that matches, or nil.
@@ -99,9 +77,14 @@ func (s *state) meter(name string) *oncelog.MeterStatus {
 	return find(s.meters, func(m oncelog.MeterStatus) bool { return m.Name == name })
 }
 
-// hasRemovedFrom reports whether retention has removed any event of some topics.
-func (s *state) hasRemovedFrom(topics oncelog.TopicPatterns) bool {
-	return slices.ContainsFunc(s.stats.Topics, func(t oncelog.TopicStats) bool { return topics.Match(t.Topic) && t.Retained < t.Count })
+// removedFrom returns how many events of some topics are gone.
+func (s *state) removedFrom(topics oncelog.TopicPatterns) (events uint64) {
+	for _, t := range s.stats.Topics {
+		if topics.Match(t.Topic) {
+			events += t.Count - t.Retained
+		}
+	}
+	return events
 }
 
 // isPaused reports whether a restore has paused a rule or a meter's keep.

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
@@ -87,4 +88,8 @@ func (p *Plan) noteOnRules(name string) string {
 		return ", with the new rules"
 	}
 	return ""
+}
+
+func (p *Plan) hasGrantsIn(topic string) bool {
+	return slices.ContainsFunc(p.plannedMeters(), func(m oncelog.MeterStatus) bool { return m.Grants == topic })
 }

@@ -26,7 +26,7 @@ type KeepPlan struct {
 
 // Keep plans a meter's new keep. It only returns an error if that is invalid.
 func Keep(ctx context.Context, log *client.Client, m *oncelog.MeterStatus, keep string) (p KeepPlan, err error) {
-	compiled, err := planOf(&m.Meter)
+	compiled, err := Compile(&m.Meter)
 	if err != nil {
 		return p, err
 	}
@@ -39,6 +39,15 @@ func Keep(ctx context.Context, log *client.Client, m *oncelog.MeterStatus, keep 
 	p.Loss = m.Paused || IsTighter(current, p.Duration)
 	p.Err = p.countExpiring(ctx, log, m, compiled)
 	return p, nil
+}
+
+// Compile returns how a meter reads events and divides time, or a [*query.Error].
+func Compile(m *oncelog.Meter) (*query.MeterPlan, error) {
+	zone, err := query.LoadZone(m.Zone)
+	if err != nil {
+		return nil, err
+	}
+	return query.NewMeterPlan(m, zone)
 }
 
 // countExpiring goes by this machine's clock. After a shutdown, the cluster removes the same windows later.

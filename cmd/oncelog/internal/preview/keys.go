@@ -62,7 +62,8 @@ func pinnedKeys(ctx context.Context, log *client.Client, rule oncelog.RetentionR
 
 // keyWarnings returns a sentence for each existing rule that lets keys expire in the topics that a meter gains.
 func keyWarnings(rules []oncelog.RetentionRule, from, to oncelog.TopicPatterns) (all []string) {
-	ruleOf, added := ruleset.Finder(rules), TopicsBeyond(to, from)
+	ruleOf, kept := ruleset.Finder(rules), to.And(from)
+	added := slices.DeleteFunc(slices.Clone(to), func(topic string) bool { return slices.Contains(kept, topic) })
 	for _, rule := range rules {
 		if rule.KeepKeys > 0 && len(added) > 0 && reaches(rule, ruleOf, added) {
 			all = append(all, fmt.Sprintf("the keys of %s can expire after %s, and a retry with a new timestamp then counts twice",

@@ -62,12 +62,6 @@ func (p *Plan) warnOfEach(key string, sentences []string) {
 	}
 }
 
-func (p *Plan) warnOfParameters(warnings []oncelog.Warning) {
-	for _, w := range warnings {
-		p.Warnings = append(p.Warnings, Warning{Key: w.Parameter, Warning: w})
-	}
-}
-
 // SayWarnings prints the warnings for a single command, so they name flags and commands.
 func (p Plan) SayWarnings(c *console.Console) {
 	for _, w := range p.Warnings {

@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -34,6 +34,8 @@ export declare class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     createMeter(name: string, definition: MeterDefinition): Promise<void>;
+    /** Makes a dry run of `createMeter`, which throws the same errors, and tries the meter on the newest events. */
+    previewMeter(name: string, definition: MeterDefinition): Promise<MeterPreview>;
     /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
     meter(name: string): Promise<Record<string, unknown>>;
     /**

@@ -73,10 +73,7 @@ class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     async createMeter(name, definition) {
-        const { topics, by, where, also, ...others } = { ...definition };
-        const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, (0, queries_js_1.names)(fields)]));
-        const body = (0, json_js_1.stringify)({ topics: (0, queries_js_1.names)(topics), by: (0, queries_js_1.names)(by), where: (0, queries_js_1.conditions)(where), also: lists, ...others });
-        const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
+        const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body: encodeMeter(definition) };
         const read = ({ headers, text }) => {
             const { ready } = JSON.parse(text);
             if (ready === false)
@@ -90,6 +87,12 @@ class Client {
         const isReady = () => new queue_js_1.Call(this.#cluster, request).run(read);
         for (let pause = 10; !(await isReady()); pause = Math.min(2 * pause, 1000))
             await (0, promises_1.setTimeout)(pause);
+    }
+    /** Makes a dry run of `createMeter`, which throws the same errors, and tries the meter on the newest events. */
+    async previewMeter(name, definition) {
+        const path = `/meters/${encodeURIComponent(name)}?dry_run=true`;
+        const request = { method: "PUT", path, body: encodeMeter(definition) };
+        return new queue_js_1.Call(this.#cluster, request).run(({ text }) => JSON.parse(text));
     }
     /** Reads a meter's current definition, with the fields of GET /meters/{name}. */
     async meter(name) {
@@ -180,3 +183,8 @@ class Client {
     }
 }
 exports.Client = Client;
+function encodeMeter(definition) {
+    const { topics, by, where, also, ...others } = { ...definition };
+    const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, (0, queries_js_1.names)(fields)]));
+    return (0, json_js_1.stringify)({ topics: (0, queries_js_1.names)(topics), by: (0, queries_js_1.names)(by), where: (0, queries_js_1.conditions)(where), also: lists, ...others });
+}

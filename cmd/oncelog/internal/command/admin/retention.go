@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // NewRetentionCommand returns the command "oncelog retention".
@@ -159,7 +160,7 @@ with a new one. So the command also asks before keys can expire sooner.`,
 			return err
 		}
 		// A deployment must be able to repeat a rule that exists.
-		if err := cli.CheckRuleMinutes(maxAge.Text, keepKeys.Text); err != nil && !hasRule(cluster.Rules, rule) {
+		if err := query.CheckRuleMinutes(maxAge.Text, keepKeys.Text); err != nil && !hasRule(cluster.Rules, rule) {
 			return cli.FlagFault(err)
 		}
 		if dryRun {

@@ -1,9 +1,7 @@
 package meter
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -25,9 +23,10 @@ import (
 // changeOptions are the flags of meter change.
 type changeOptions struct {
 	cli.ClientOptions
+	cli.Confirmation
 	flags                  *pflag.FlagSet
 	topics, where, aliases []string
-	protect, dryRun        bool
+	protect                bool
 }
 
 func newChange(c *console.Console) *cobra.Command {
@@ -43,7 +42,8 @@ Each flag replaces its whole list, and whatever you leave out stays. Topics can
 only be added: to stop counting one, use a condition such as 'topic!=batch'.
 New conditions must share a field with the old ones, so that none is dropped by
 mistake. Try a change with --dry-run first. Without flags, the command lists the
-meter's revisions.
+meter's revisions. It asks before a balance starts to reject events like the
+newest ones.
 
 Before you exclude events, stop sending limits with them, and refund any wrong
 charges.`,
@@ -60,7 +60,7 @@ charges.`,
 	o.flags.StringArrayVar(&o.where, "where", nil, "only count events that meet a `condition`; repeat it for more, or give '' for none")
 	flagtype.ListVar(o.flags, &o.aliases, "alias", definitions.AliasHelp+"; '' for none")
 	o.flags.BoolVar(&o.protect, "protect", false, "reject the meter's removal, until you use --protect=false")
-	o.flags.BoolVar(&o.dryRun, "dry-run", false, "only check the change, and print its warnings")
+	o.Confirmation.Declare(o.flags)
 	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&o.Targets, cli.TopicNames)) // the flag exists
 	return cmd
 }
@@ -82,20 +82,22 @@ func (o *changeOptions) run(ctx context.Context, c *console.Console, log *client
 	if err := checkReplacement(old.Where, change.Where); err != nil {
 		return err
 	}
-	if o.dryRun {
-		return o.try(ctx, c, log, &old, change)
+	tried, err := preview.EvenIfOutdated(log.PreviewMeterChange(ctx, name, change))
+	if err != nil {
+		return withFlags(err)
+	}
+	sayRisks(ctx, c, log, tried, old.Topics, change.Topics)
+	if o.DryRun {
+		return showDryRun(c, o.Output, "change", name, tried)
+	}
+	if err := confirmRejections(ctx, c, &o.Confirmation, tried); err != nil {
+		return err
 	}
 	m, err := log.ChangeMeter(ctx, name, change)
 	if err != nil {
-		return withChangeFlags(err)
+		return withFlags(err)
 	}
-	if err := showRevisions(c, o.Output, &m); err != nil {
-		return err
-	}
-	if len(m.Revisions) > len(old.Revisions) {
-		warnOfRevision(ctx, c, log, &old.Meter, &m.Meter)
-	}
-	return nil
+	return showRevisions(c, o.Output, &m)
 }
 
 // checkReplacement rejects new conditions that share no field with the old ones. They were probably meant as an addition.
@@ -103,7 +105,10 @@ func checkReplacement(from, to []string) error {
 	if err := query.Check(to, nil); err != nil {
 		return cli.FlagFault(err)
 	}
-	if len(from) == 0 || len(to) == 0 || preview.ShareAField(from, to) {
+	isShared := func(field string) bool {
+		return slices.ContainsFunc(to, func(condition string) bool { return query.HasField(condition, field) })
+	}
+	if len(from) == 0 || len(to) == 0 || slices.ContainsFunc(query.NamesIn(from), isShared) {
 		return nil
 	}
 	var both []string
@@ -112,40 +117,6 @@ func checkReplacement(from, to []string) error {
 	}
 	return cli.Usagef("nothing has changed, because --where replaces all conditions, and would drop %s. List them all: %s\n"+
 		"If the old ones should go, run the command a second time without them", strings.Join(from, " and "), shellwords.Join(both))
-}
-
-// try is run for --dry-run.
-func (o *changeOptions) try(
-	ctx context.Context, c *console.Console, log *client.Client, old *oncelog.MeterStatus, change oncelog.MeterChange,
-) error {
-	revised, err := preview.Revision(old, change)
-	if err != nil {
-		return withChangeFlags(err)
-	}
-	if revised != nil {
-		err := preview.CheckFields(ctx, log, &old.Meter, revised)
-		if errors.Is(err, oncelog.ErrInvalidQuery) {
-			return cli.FlagFault(err)
-		}
-		if err != nil {
-			return err
-		}
-		warnOfRevision(ctx, c, log, &old.Meter, revised)
-	}
-	switch differs := revised != nil || change.Protected != nil && o.protect != old.Protected; {
-	case o.Output == cli.OutputJSON:
-		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": old.Name, "differs": differs})
-	case differs:
-		c.Print("nothing was changed; to change the meter %s, leave out --dry-run", old.Name)
-	default:
-		c.Print("the meter %s wouldn't change", old.Name)
-	}
-	return nil
-}
-
-func warnOfRevision(ctx context.Context, c *console.Console, log *client.Client, from, to *oncelog.Meter) {
-	cluster, _ := preview.Read(ctx, log) // an error only costs some warnings
-	cluster.Change(ctx, from, to).SayWarnings(c)
 }
 
 // change returns the request for the flags.
@@ -160,7 +131,7 @@ func (o *changeOptions) change() (change oncelog.MeterChange, err error) {
 	if o.flags.Changed("protect") {
 		change.Protected = &o.protect
 	}
-	return change, withChangeFlags(change.Validate())
+	return change, withFlags(change.Validate())
 }
 
 // listOf returns nil for a flag that was left out, and an empty list for an empty text.
@@ -169,27 +140,6 @@ func (o *changeOptions) listOf(flag string, items []string) []string {
 		return nil
 	}
 	return slices.DeleteFunc(append([]string{}, items...), func(item string) bool { return item == "" })
-}
-
-// changeFlags has the flag for each field of a request.
-var changeFlags = map[string]string{"topics": "--topic", "where": "--where", "aliases": "--alias"}
-
-// withChangeFlags turns the faults in a change into a usage error that names the flags.
-func withChangeFlags(err error) error {
-	var fields []oncelog.FieldError
-	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
-		fields = invalid.Fields
-	}
-	if p, ok := errors.AsType[*wire.Problem](err); ok {
-		fields = p.Errors
-	}
-	if len(fields) == 0 {
-		return err
-	}
-	return cli.Usagef("%s", strings.Join(cli.NamesOf(fields, func(f oncelog.FieldError) string {
-		field, _, _ := strings.Cut(strings.TrimPrefix(f.Pointer, "/"), "/")
-		return cmp.Or(changeFlags[field], field, "the change") + " " + f.Detail
-	}), "\n"))
 }
 
 func showRevisions(c *console.Console, output string, m *oncelog.MeterStatus) error {

@@ -62,7 +62,7 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	}
 	// A deployment must be able to repeat the current duration.
 	current, _ := query.ParseDuration(m.Keep) // "" gives 0
-	if err := cli.CheckKeepMinutes(&m.Meter, text); err != nil && plan.Duration != current {
+	if err := query.CheckKeepMinutes(&m.Meter, text); err != nil && plan.Duration != current {
 		return cli.Usagef("%w", err)
 	}
 	if o.DryRun {

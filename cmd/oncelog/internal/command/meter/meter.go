@@ -236,6 +236,7 @@ func newCreate(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	var m oncelog.Meter
 	var after string
+	var ask cli.Confirmation
 	var sum flagtype.Single
 	cmd := meterCommand(&q, &cobra.Command{
 		Use:   "create NAME",
@@ -245,9 +246,9 @@ Publishing continues in the meantime. If you stop waiting, the cluster continues
 to count.
 
 Creating the same meter again does nothing, even after "oncelog meter change".
-Its functions, groups and windows can't change, so try them with
-"oncelog aggregate" first. There, list the fields of --also-sum in --sum, and
-leave out --alias, --keep and --grants.
+Its functions, groups and windows can't change, so check them with --dry-run
+first. To see the totals, use "oncelog aggregate". There, list the fields of
+--also-sum in --sum, and leave out --alias, --keep and --grants.
 
 Limits, holds and --top use the one field of --sum. For up to 8 more columns in
 the same rows, add --also-sum, --min, --max, --avg and --last.
@@ -257,7 +258,9 @@ below an hour need it. To change it later, use "oncelog meter keep".
 
 With --grants, the meter keeps balances, and only counts the events from now on.
 Create it before the first grant. A grant has the fields of --sum and --by, and
-"expires": a time for an allowance, or "never" for credit.
+"expires": a time for an allowance, or "never" for credit. A balance rejects
+usage that it can't count, so the command asks first if recent events lack its
+fields.
 
 With --after, a balance is built from the stored events instead. That brings a
 removed balance back, or replaces one without a pause. Use the position that
@@ -281,46 +284,38 @@ removed balance back, or replaces one without a pause. Use the position that
 			}
 			m.After = &position
 		}
-		if err := checkDefinition(&m); err != nil {
+		if err := checkFlags(ctx, log, &m); err != nil {
 			return err
 		}
-		if err := checkIfNew(ctx, log, &m); err != nil {
+		tried, err := preview.EvenIfOutdated(log.PreviewMeter(ctx, m))
+		if err != nil {
+			return withFlags(err)
+		}
+		sayRisks(ctx, c, log, tried, nil, m.Topics)
+		if ask.DryRun {
+			return showDryRun(c, q.Output, "create", name, tried)
+		}
+		if err := confirmRejections(ctx, c, &ask, tried); err != nil {
 			return err
 		}
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
 	definitions.DeclareMeter(flags, &m)
+	ask.Declare(flags)
 	sum.Wrap(flags.Lookup("sum"))
 	flags.StringVar(&after, "after", "", "with --grants: count the stored events after this `position`; 0 for all")
 	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&q.Targets, cli.TopicNames)) // the flag exists
 	return cmd
 }
 
-// checkDefinition returns a usage error, with the name of a flag, for what a node would reject.
-func checkDefinition(m *oncelog.Meter) error {
+// checkFlags returns a usage error for a mistake in the flags, which a node can't recognize. A likely mistake is accepted if
+// the meter exists, so that a deployment can repeat it.
+func checkFlags(ctx context.Context, log *client.Client, m *oncelog.Meter) error {
 	if len(m.Topics) == 0 {
 		return cli.Usagef("give the topics to count with --topic, or --topic '*' for all")
 	}
-	if err := withChangeFlags((&oncelog.MeterChange{Aliases: m.Aliases}).Validate()); err != nil {
-		return err
-	}
-	err := preview.CheckMeter(*m, true)
-	if bad, ok := errors.AsType[*query.Error](err); ok {
-		if bad.Parameter == "aliases" {
-			bad.Parameter = "alias"
-		}
-		return cli.FlagFault(bad)
-	}
-	if err != nil {
-		return cli.Usagef("%w", err)
-	}
-	return nil
-}
-
-// checkIfNew returns a usage error for a likely mistake, unless the meter exists, so that a deployment can repeat it.
-func checkIfNew(ctx context.Context, log *client.Client, m *oncelog.Meter) error {
-	mistake := cmp.Or(checkSum(m.Sum), query.CheckWindow(m), cli.CheckKeepMinutes(m, m.Keep))
+	mistake := cmp.Or(checkSum(m.Sum), query.CheckKeepMinutes(m, m.Keep))
 	if mistake == nil {
 		return nil
 	}
@@ -340,31 +335,14 @@ func checkSum(field string) error {
 	return &query.Error{Parameter: "sum", Value: field, Detail: detail}
 }
 
-// warnOfNewMeter shows the plan of a meter that has just been created. It exists, so an error only costs some warnings.
-func warnOfNewMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter) {
-	cluster, _ := preview.Read(ctx, log)
-	if m.After != nil && (cluster.StatsErr != nil || cluster.Stats.Unique > *m.After) {
-		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
-			"and erased events don't count; compare both balances before you switch"))
-	}
-	plan, _ := cluster.NewMeter(ctx, m)
-	plan.SayWarnings(c)
-	if plan.Loss {
-		c.Say("%s", c.Wrap("warning: nodes may now reject new grants, because the balance can't count "+plan.Rejected))
-	}
-}
-
 func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
 	// The command has its own warnings, which name commands instead of requests.
 	status, err := log.CreateMeter(client.OnWarning(ctx, func(oncelog.Warning) {}), *m)
 	if err != nil {
-		return err
+		return withFlags(err)
 	}
 	warnOfAnotherKeep(c, m, &status)
 	sayMeterWarning(c, &status)
-	if status.Revisions == nil { // After a change, this definition no longer applies.
-		warnOfNewMeter(ctx, c, log, m)
-	}
 	if !status.Ready {
 		told := time.Now()
 		status, err = log.AwaitMeter(ctx, m.Name, func(now oncelog.MeterStatus) {

@@ -205,7 +205,7 @@ func (o *command) withoutKnownRefunds(ctx context.Context, suspects []suspect, g
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range preview.RefundIDs(r.Key()) {
+		for _, id := range oncelog.RefundIDs(r.Key()) {
 			delete(isManual, id)
 		}
 		if len(isManual) == 0 {

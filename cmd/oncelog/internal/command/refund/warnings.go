@@ -11,7 +11,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -201,7 +200,7 @@ func (o *command) withoutKnownRefunds(ctx context.Context, suspects []suspect, g
 		refunds = append(refunds, s.refund)
 		isManual[s.refund.EventID] = true
 	}
-	for r, err := range preview.PossibleCharges(ctx, o.log, refunds, groups.fields()) {
+	for r, err := range possibleCharges(ctx, o.log, refunds, groups.fields()) {
 		if err != nil {
 			return nil, err
 		}
@@ -261,7 +260,7 @@ func (g grouping) of(r *oncelog.Record) (groups []group) {
 		if !m.Topics.Match(r.Topic) {
 			continue
 		}
-		m.by.Load(preview.ViewOf(r))
+		m.by.Load(viewOf(r))
 		var texts []byte
 		for i := range m.By {
 			text, isPresent := m.by.Text(i)

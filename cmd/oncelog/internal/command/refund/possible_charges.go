@@ -1,4 +1,4 @@
-package preview
+package refund
 
 import (
 	"context"
@@ -23,9 +23,9 @@ func chargeNamedBy(refundID string) string {
 	return ""
 }
 
-// PossibleCharges yields the events that some refunds with the same timestamp may belong to, some of them twice. A refund has
+// possibleCharges yields the events that some refunds with the same timestamp may belong to, some of them twice. A refund has
 // the timestamp of its charge, but so may all charges of a day. So it first looks at the events with the refunds' fields in by.
-func PossibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.Record, by []string) iter.Seq2[oncelog.Record, error] {
+func possibleCharges(ctx context.Context, log *client.Client, refunds []oncelog.Record, by []string) iter.Seq2[oncelog.Record, error] {
 	at := refunds[0].Timestamp
 	return func(yield func(oncelog.Record, error) bool) {
 		missing := make(map[string]bool)
@@ -83,8 +83,8 @@ func quoted(text string) string {
 	return string(encoded)
 }
 
-// ViewOf returns an event in the form that meters and conditions read.
-func ViewOf(r *oncelog.Record) *query.Event {
+// viewOf returns an event in the form that meters and conditions read.
+func viewOf(r *oncelog.Record) *query.Event {
 	return &query.Event{
 		ID: r.ID, Timestamp: r.Timestamp.UnixNano(), Payload: r.Payload,
 		Topic: []byte(r.Topic), EventID: []byte(r.EventID), Source: []byte(r.Source),

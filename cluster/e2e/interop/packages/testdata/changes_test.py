@@ -151,7 +151,7 @@ class AWallet(unittest.TestCase):
         self.expect(acme="75", bolt="10")
 
         # The refund now has other fields than the first time.
-        shell("bin/oncelog meter change wallet --where ''")
+        shell("bin/oncelog meter change wallet --where '' --yes")
         self.assertEqual(self.log.refund("usage", "acme/second").status, "duplicate")
         self.assertIn("refunded 1 charge", shell(TAKE_BACK + f"--since {LATER}"))
         self.expect(acme="82", bolt="10")

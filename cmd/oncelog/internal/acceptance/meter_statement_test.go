@@ -28,7 +28,7 @@ func TestStatementsAndHistoriesOnTheCommandLine(t *testing.T) {
 	want(createWallet, cli.ExitFailed, "--after")
 	want(createWallet+" --after last", cli.ExitUsage, "--after")
 	want("meter create plain -t usage --after 0", cli.ExitUsage, "needs grants")
-	want(createWallet+" --after 1,000", cli.ExitFailed, "1000") // The log is shorter.
+	want(createWallet+" --after 1,000", cli.ExitUsage, "1000") // The log is shorter.
 	want(createWallet+" --after 0 --json", cli.ExitGood, `"after":0`, `"statements":true`, "forgotten groups")
 
 	require.NotContains(t, want("meter statement wallet --debtors", cli.ExitGood, "(UTC), open", "bolt", "outstanding credit  45"), "acme")

@@ -48,7 +48,7 @@ const liveStream = "Accept: text/event-stream"
 func TestAConditionFromAnotherLanguageIsRejected(t *testing.T) {
 	t.Parallel()
 	u := newReader(t)
-	u.run(createWalletWithRefunds, cli.ExitGood)
+	u.run(createWalletWithRefunds+" --yes", cli.ExitGood)
 	for _, selection := range []string{
 		whereParameter("customer!='test'"), whereParameter("a=1 AND b=2"), whereParameter("customer=a,b"), "where=ms<10&where=ms>500",
 		"since=3600", "since=2025-10-02&until=2025-10-01", "topic=usag*", "topic=usag%25",
@@ -114,7 +114,7 @@ func TestAMisspelledFieldGetsNoMeter(t *testing.T) {
 	u.publish(200, "usage", "1", `{"customer":"acme","status":200,"tokens":5}`)
 	u.run(early, cli.ExitGood)
 	for _, mistake := range []string{"--sum tokns", "--by custmer", "--max tokns", "--where staus<400"} {
-		u.run("meter create new -t usage "+mistake, cli.ExitFailed, "did you mean")
+		u.run("meter create new -t usage "+mistake, cli.ExitUsage, "did you mean")
 	}
 	u.send(422, "PUT /meters/new", `{"topics":["usage"],"sum":"tokns"}`)
 	u.send(422, "PATCH /meters/wallet", `{"where":["!staus","staus<400"]}`)

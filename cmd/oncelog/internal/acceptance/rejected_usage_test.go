@@ -81,7 +81,7 @@ func TestUsageThatABalanceCantCountIsRejected(t *testing.T) {
 	t.Parallel()
 	u := newAPIUser(t)
 	u.publish(200, "usage", "old", `{"usd":"2,50"}`)
-	u.run(createWalletWithRefunds, cli.ExitGood)
+	u.run(createWalletWithRefunds+" --yes", cli.ExitGood)
 	for id, c := range map[string]struct{ payload, says string }{
 		"comma":       {`{"customer":"acme","usd":"2,50"}`, `needs a number in the field \"usd\"`},
 		"no amount":   {`{"customer":"acme"}`, `needs a number in the field \"usd\"`},

@@ -53,8 +53,10 @@ func TestAFieldInQuotesCountsHoweverItsEventsNestIt(t *testing.T) {
 	u.publishMany("usage", "old", 3, `{"attributes":{"app.cached_tokens":1}}`)
 	const name, quoted = "attributes.app.cache_tokens", `"attributes.app.cache_tokens"`
 	export := "export --format parquet -t usage --dir " + t.TempDir() + " --column cache="
-	for _, command := range []string{"aggregate --sum ", "meter create cache -t usage --sum ", export} {
-		u.run(command+name, cli.ExitFailed, quoted+")")
+	for command, status := range map[string]int{
+		"aggregate --sum ": cli.ExitFailed, "meter create cache -t usage --sum ": cli.ExitUsage, export: cli.ExitFailed,
+	} {
+		u.run(command+name, status, quoted+")")
 		u.run(command+quoted, cli.ExitGood)
 	}
 	u.publish(200, "usage", "new", `{"attributes":{"app.cache_tokens":7}}`)

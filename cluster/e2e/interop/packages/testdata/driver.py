@@ -109,7 +109,7 @@ def describe(value):
     if isinstance(value, (oncelog.Client, oncelog.AsyncClient, oncelog.Hold, oncelog.AsyncHold, Reader, Worker)):
         objects.append(value)
         return {"object": len(objects) - 1, **fields(value, "event_id", "totals", "left", "window_ends")}
-    if isinstance(value, (oncelog.Receipt, oncelog.RefundReceipt, oncelog.Page)):
+    if isinstance(value, (oncelog.Receipt, oncelog.RefundReceipt, oncelog.MeterPreview, oncelog.Page)):
         return fields(value, *(field.name for field in dataclasses.fields(value)))
     if isinstance(value, datetime):
         return value.strftime("%Y-%m-%dT%H:%M:%S.000Z")

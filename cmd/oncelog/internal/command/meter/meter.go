@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -309,11 +310,14 @@ removed balance back, or replaces one without a pause. Use the position that
 	return cmd
 }
 
-// checkFlags returns a usage error for a mistake in the flags, which a node can't recognize. A likely mistake is accepted if
-// the meter exists, so that a deployment can repeat it.
+// checkFlags returns a usage error for a mistake in the flags. A likely mistake is accepted if the meter exists,
+// so that a deployment can repeat it.
 func checkFlags(ctx context.Context, log *client.Client, m *oncelog.Meter) error {
 	if len(m.Topics) == 0 {
 		return cli.Usagef("give the topics to count with --topic, or --topic '*' for all")
+	}
+	if _, err := meter.Define(m); err != nil { // A wrong syntax needs no node.
+		return withFlags(err)
 	}
 	mistake := cmp.Or(checkSum(m.Sum), query.CheckKeepMinutes(m, m.Keep))
 	if mistake == nil {

@@ -1,6 +1,11 @@
 package query
 
-import "github.com/oncelog/oncelog/raftfsm/internal/eval"
+import (
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+)
 
 // Fields finds the texts that totals would group an event by. It isn't safe for concurrent use.
 type Fields struct {
@@ -31,4 +36,16 @@ func (f *Fields) Text(i int) (text []byte, ok bool) {
 		return nil, false
 	}
 	return f.reader.Text(v), true
+}
+
+// Unquoted returns a meter with the names of fields as it's stored and shown. Quotes only say that a name is no mistake.
+func Unquoted(m oncelog.Meter) oncelog.Meter {
+	m.Sum = oncelog.UnquoteField(m.Sum)
+	for _, fields := range []*[]string{&m.By, &m.Also.Sum, &m.Also.Min, &m.Also.Max, &m.Also.Avg, &m.Also.Last} {
+		*fields = slices.Clone(*fields)
+		for i, field := range *fields {
+			(*fields)[i] = oncelog.UnquoteField(field)
+		}
+	}
+	return m
 }

@@ -24,7 +24,7 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 	}
 	result, err := s.Cluster.Propose(ctx, raftfsm.NewCreateMeter(planned.Definition))
 	if err != nil {
-		return oncelog.MeterStatus{}, false, s.explainRejection(ctx, &m, err)
+		return oncelog.MeterStatus{}, false, s.explainRejection(ctx, &planned.Meter, err)
 	}
 	created = result == 1
 	status, err := s.Meter(ctx, m.Name, oncelog.Linearizable)
@@ -73,12 +73,13 @@ func (s *Service) awaitIfReplacing(ctx context.Context) {
 }
 
 // planCreation catches up with the log, makes all checks of a definition, and returns the meter to propose.
-func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (_ *meter.Meter, warnings []oncelog.Warning, _ error) {
+func (s *Service) planCreation(ctx context.Context, written oncelog.Meter) (_ *meter.Meter, warnings []oncelog.Warning, _ error) {
+	m := query.Unquoted(written)
 	definition, err := meter.Define(&m)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := checkNewDoubts(nil, &m); err != nil {
+	if err := checkNewDoubts(nil, &written); err != nil {
 		return nil, nil, err
 	}
 	if err := s.Cluster.CatchUp(ctx); err != nil {
@@ -98,7 +99,7 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (_ *meter.M
 	if mistake, ok := errors.AsType[*query.Error](query.CheckWindow(&m)); ok {
 		return nil, nil, meter.Invalid(mistake.Parameter, mistake.Value, mistake.Detail)
 	}
-	warnings, err = s.checkNewFields(ctx, nil, &m)
+	warnings, err = s.checkNewFields(ctx, nil, &written)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,7 +152,7 @@ func (s *Service) findRepeated(ctx context.Context, m *oncelog.Meter) *meter.Sta
 		return nil
 	}
 	// After an error, the attempt to create the meter reports it.
-	definition, err := meter.Define(m)
+	definition, err := meter.Define(new(query.Unquoted(*m)))
 	if err != nil {
 		return nil
 	}

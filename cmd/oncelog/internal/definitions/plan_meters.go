@@ -59,6 +59,7 @@ func fixedPartOf(m oncelog.Meter) oncelog.Meter {
 
 // definitionOf returns a valid meter without its keep and position, in one spelling. The order of its aliases matters.
 func definitionOf(m oncelog.Meter) oncelog.Meter {
+	m = query.Unquoted(m)
 	m.Topics = asSet(m.Topics)
 	m.Where = asSet(query.Canonical(m.Where))
 	m.Window, _ = query.MeterWindow(m.Window)

@@ -162,7 +162,7 @@ func declare(flags *pflag.FlagSet, keys []key) {
 		case *string:
 			flags.StringVar(field, k.name, "", k.help)
 		case *[]string:
-			flagtype.ListVarP(flags, field, k.name, map[string]string{"topic": "t"}[k.name], k.help)
+			declareList(flags, field, k)
 		case *conditions:
 			flags.StringArrayVar((*[]string)(field), k.name, nil, k.help)
 		case *int:
@@ -174,6 +174,17 @@ func declare(flags *pflag.FlagSet, keys []key) {
 		default:
 			flags.Var(field.(pflag.Value), k.name, k.help)
 		}
+	}
+}
+
+func declareList(flags *pflag.FlagSet, field *[]string, k key) {
+	switch k.name {
+	case "topic":
+		flagtype.ListVarP(flags, field, k.name, "t", k.help)
+	case "by", "also-sum", "min", "max", "avg", "last":
+		flagtype.FieldsVar(flags, field, k.name, k.help)
+	default:
+		flagtype.ListVar(flags, field, k.name, k.help)
 	}
 }
 

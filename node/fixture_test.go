@@ -74,7 +74,7 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Meters, err = n.meters.Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	for i, m := range f.Meters {
-		totals, err := n.local().MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true}, oncelog.Linearizable)
+		totals, err := n.local().MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true, Partial: true}, oncelog.Linearizable)
 		require.NoError(t, err)
 		// No format has the number of rows, so it must be right for the data of any version.
 		require.Equal(t, new(uint64(len(totals.Rows))), m.Rows, m.Name)

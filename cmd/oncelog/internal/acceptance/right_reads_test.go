@@ -59,7 +59,7 @@ func TestAFieldInQuotesCountsHoweverItsEventsNestIt(t *testing.T) {
 		u.run(command+name, status, quoted+")")
 		u.run(command+quoted, cli.ExitGood)
 	}
-	u.run("meter create grouped -t usage --by "+quoted+" --max "+quoted, cli.ExitGood)
+	u.run("meter create grouped -t usage --by "+quoted, cli.ExitGood)
 	u.publish(200, "usage", "new", `{"attributes":{"app.cache_tokens":7}}`)
 
 	const total = `"sum":{"` + name + `":"7"}`

@@ -18,7 +18,7 @@ type LossError struct {
 	Gap *oncelog.TrimmedError
 }
 
-// Error names the topic, the first whole second from which it's complete, and the remedies.
+// Error names the topic, the first whole second after its loss, and the remedies.
 func (e *LossError) Error() string {
 	complete := e.Through.Truncate(time.Second).Add(time.Second)
 	return fmt.Sprintf("%v: the topic %q is only complete from %s on; start later, leave out that topic, "+

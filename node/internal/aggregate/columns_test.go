@@ -58,7 +58,7 @@ func TestColumnsFindTheFirstValueThatIsNoNumber(t *testing.T) {
 		a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of("price")}}
 		err := r.Run(t.Context(), a, func(oncelog.Totals, iter.Seq[oncelog.Row]) error { return nil })
 		require.ErrorIs(t, err, oncelog.ErrInvalidQuery)
-		require.ErrorContains(t, err, "2 of the selected events, first at position 5001;")
+		require.ErrorContains(t, err, `2 of the selected events, first at position 5001 (topic "order", event_id "5000");`)
 		a.SkipInvalid = true
 		totals, _ := totalsOf(t, r, a)
 		require.Equal(t, []oncelog.Skipped{{Field: "price", Count: 4, FirstID: 11}}, totals.Skipped)

@@ -89,6 +89,8 @@ type checkpoints struct {
 	read string
 	// checked is the [Sink.server] of the last checkpoint. Events are only written to that server.
 	checked string
+	// isNew is set if this worker has created the consumer. An earlier checkpoint then belongs to a removed one with that name.
+	isNew bool
 	// moved is set if events that are already claimed must not be written.
 	moved bool
 	// lowest is the lowest position that the consumer had at a checkpoint.
@@ -106,6 +108,9 @@ func (s *Sink) Follow(c Consumer) {
 	s.consumer = c
 	s.prepared = false
 }
+
+// StartOver makes the first [Sink.Checkpoint] keep the position of a consumer that has just been created.
+func (s *Sink) StartOver() { s.isNew = true }
 
 // checkNotMoved returns [ErrMoved] if the current transaction must not write events. It clears
 // moved, so that each move is reported once.
@@ -250,6 +255,8 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 	// If the witness disappears while the server keeps running, someone has deleted old rows.
 	lost := restarted && c.lacksWitness
 	switch {
+	case isFirst && s.isNew:
+	case isFirst && c.server == "" && c.timeline == c.current: // Only workers of 0.14.0 have run, and nothing shows a change.
 	case c.exists && (!s.isCurrent(c) || lost && c.createdAt == s.createdAt):
 		var err error
 		if position, err = s.goBack(ctx, c, position); err != nil {
@@ -277,7 +284,11 @@ func (s *Sink) goBack(ctx context.Context, c checkpoint, position uint64) (uint6
 	if err != nil {
 		return 0, err
 	}
-	// Seek even if nothing is missing: some lanes may be ahead, and a worker may be about to
+	// The database still has this worker's last effect, so it has only restarted. A seek would bring back skipped events.
+	if whole == position && c.timeline == c.current && s.witness != nil && !c.lacksWitness {
+		return position, nil
+	}
+	// Otherwise, seek even if nothing is missing: some lanes may be ahead, and a worker may be about to
 	// acknowledge what it wrote to the old server.
 	if err := s.consumer.Seek(ctx, whole); err != nil {
 		return 0, err

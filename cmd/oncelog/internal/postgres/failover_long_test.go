@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -196,7 +197,10 @@ func TestARestoredDatabase(t *testing.T) {
 	c := new(cursor)
 	sink := s.follow(c, Options{SQL: pay})
 	s.catchUp(sink, c, 5)
-	s.exec(`DELETE FROM oncelog_effects`)
+	s.server.Restart()
+	require.Eventually(t, func() bool { return sink.Checkpoint(t.Context()) == nil }, time.Minute, time.Millisecond)
+	require.Empty(t, c.seeks, "its last effect is still there")
+	s.server.Query(`DELETE FROM oncelog_effects`)
 	require.NoError(t, sink.Checkpoint(t.Context()))
 	s.server.Kill()
 	s.server.Start()
@@ -264,6 +268,26 @@ func TestARestartOnlyGoesBackForAMissingEffect(t *testing.T) {
 		require.Equal(t, want, c.position)
 		s.server.Query(`DELETE FROM oncelog_effects WHERE event_id = '` + payment(500, "ada", 1).EventID + `'`)
 	}
+}
+
+func TestAnOldCheckpointBringsBackNoSkippedEvents(t *testing.T) {
+	t.Parallel()
+	s, c := newShop(t), new(cursor)
+	s.catchUp(s.follow(c, Options{SQL: pay}), c, 5)
+
+	s.exec(`DELETE FROM oncelog_checkpoints WHERE consumer LIKE '%/server'`) // as before an upgrade
+	c.position = 7
+	s.follow(c, Options{SQL: pay})
+	require.Empty(t, c.seeks)
+
+	s.server.Restart()
+	c.position = 9
+	creator := s.sink(Options{SQL: pay})
+	creator.Follow(c)
+	creator.StartOver()
+	require.NoError(t, creator.Checkpoint(t.Context()))
+	s.follow(c, Options{SQL: pay})
+	require.Empty(t, c.seeks)
 }
 
 // Aurora lacks the function that tells the timeline.

@@ -26,6 +26,9 @@ func (o *consumeOptions) join(
 	state, err := log.ConsumerState(ctx, name)
 	if errors.Is(err, oncelog.ErrNotFound) {
 		state = oncelog.Consumer{Name: name, Done: o.settings.After, ConsumerSettings: o.settings}
+		if o.database != nil {
+			o.database.sink.StartOver()
+		}
 	} else if err != nil {
 		return nil, err
 	}

@@ -84,6 +84,8 @@ func TestANewMeterMustNotCountARefundWithoutItsCharge(t *testing.T) {
 		c.define("later", dollarWallet+served+`,"after":4`)
 		c.define("charges", `"topics":["usage"],"sum":"usd"`+served)
 		c.define("refunds", `"topics":["refund"],"sum":"usd"`)
+		c.store("refund", "taken-back", `{"customer":"acme","usd":10}`)
+		c.define("more_refunds", `"topics":["refund"],"sum":"usd"`)
 		c.define("negatives", refundableTopics+`"sum":"usd","where":["usd<0"]`)
 	})
 }

@@ -227,7 +227,7 @@ func (s *Service) explainRejection(ctx context.Context, m *oncelog.Meter, err er
 		return fmt.Errorf("%w: keys of the topic %q have expired, so a repeated grant could count twice; "+
 			"choose a new topic for the grants", oncelog.ErrRefused, m.Grants)
 	case errors.Is(err, raftfsm.ErrTooManyMeters):
-		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}
+		fault := oncelog.FieldError{Detail: "is one too many, because " + err.Error() + "; remove one first"}
 		return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
 	}
 	return err

@@ -30,7 +30,7 @@ func (s *Service) checkRefunds(ctx context.Context, planned *meter.Meter) ([]onc
 	countsCharges := m.IsBalance()
 	for r := range s.newest(ctx, &p, m.Topics) {
 		e, at := plannedEffect(m, r), r.Timestamp.UnixNano()
-		countsCharges = countsCharges || e.raises()
+		countsCharges = countsCharges || e.raises() && !oncelog.IsRefundTopic(r.Topic) // A refund can be taken back.
 		if !e.lowers() || !refundKey.MatchString(r.EventID) {
 			continue
 		}

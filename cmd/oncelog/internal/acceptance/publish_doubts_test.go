@@ -100,17 +100,20 @@ func TestOneRemarkStopsNoImport(t *testing.T) {
 	l := loader{t, url, "amounts"}
 	require.Contains(t, l.refuses("id|kwh|usd\n"+numbered(20, "|1|")+"x|1|n/a\ny|1|3\nz|1|$5\n", flags), `usd "$5"`)
 	require.Contains(t, l.refuses("id|kwh|name\n1|1|a\n2|1| b\n3|1| c\n", flags), "--trim")
+	require.Contains(t, l.refuses("id|fee|kwh\n1|-|1.200\n2|0,10|1.300\n3|-|2.400\n", flags), "could be 2.400 or 2400")
 }
 
 func TestOneLateRowIsNoTrend(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
 	today := "n,day\n" + numbered(30, ",2026-11-02")
-	loader{t, url, "late"}.loads(today+"0,2026-11-01\n", "--rows")
+	require.Contains(t, warned(t, loader{t, url, "late"}.file(today+"0,2026-11-01\n", "--rows")), "may have times that descend")
+	const opened = "n,day\n0,2026-11-01\n6,2026-11-06\n5,2026-11-05\n4,2026-11-04\n3,2026-11-03\n2,2026-11-02\n"
+	require.Contains(t, loader{t, url, "opened"}.refuses(opened, "--rows"), "--any-order")
 	require.Contains(t, loader{t, url, "days"}.refuses(today+numbered(11, ",2026-11-01"), "--rows"), "--any-order")
 
 	const sizes = "file,n\na,1900000000\nb,1800000000\nc,1700000000\n"
-	loader{t, url, "bytes"}.loads(sizes, "--rows")
+	require.Contains(t, warned(t, loader{t, url, "bytes"}.file(sizes, "--rows")), "may have times that descend")
 	require.Contains(t, loader{t, url, "times"}.refuses(sizes, "--rows --timestamp-from n"), "--any-order")
 }
 
@@ -121,6 +124,8 @@ func TestALogMayBeginLikeAWrapper(t *testing.T) {
 	loader{t, url, "json"}.loads(failure+failure+`{"id":1}`+"\n", flags)
 	loader{t, url, "text"}.loads(failure+"started\n", flags)
 	require.Contains(t, loader{t, url, "wrappers"}.refuses(failure+"\n"+failure, flags), "jq -c")
+	require.Contains(t, loader{t, url, "pages"}.refuses(failure+`{"errors": []}`+"\n"+failure, flags), "jq -c")
+	require.Contains(t, warned(t, loader{t, url, "order"}.file(`{"time":"01/02/2026"}`+"\n", flags+" --date-order dmy")), "no effect")
 
 	r := loader{t, url, "payloads"}.file(failure+`{"id":1}`+"\n", "--event-id-from id --keep-going")
 	require.Contains(t, r.err, "stored 1, duplicates 0, conflicts 0, skipped 1")

@@ -74,9 +74,9 @@ func TestAWrongEncodingMergesNoCustomers(t *testing.T) {
 func TestZeroBytesBetweenJSONValues(t *testing.T) {
 	t.Parallel()
 	url, _ := startNode(t)
-	events := loader{t, url, "archive"}.loads("\x00\x00{\"id\":1}\n\x00\x00\x00{\"id\":2}\x00\n\x00{\"id\":3}\n\x00", "--event-id-from id")
+	events := loader{t, url, "archive"}.loads("\x00\x00{\"id\":1}\n\x00\x00\x00{\"id\":2}\x00\n\x00{\"id\":3}\n", "--event-id-from id")
 	require.Equal(t, 3, strings.Count(events, "\n"))
-	for _, file := range []string{"{\"id\":\x001}\n", "\x00\x00\x00\x00", "\x00{\x00}"} {
+	for _, file := range []string{"{\"id\":\x001}\n", "\x00\x00\x00\x00", "\x00{\x00}", "{\"id\":1}\n\x00\x00"} {
 		loader{t, url, "broken"}.refuses(file, "--event-id-from id")
 	}
 }
@@ -88,6 +88,7 @@ func TestAChangedHeaderStoresNoRowAgain(t *testing.T) {
 	const flags = "--rows --numbers usd"
 	l.loads("call,customer,usd\na,acme,1\nb,bolt,\n", flags)
 	good(t, "", "publish", "--topic", "usage", "--targets", url, `{"note":"not a row"}`)
+	l.loads(`{"id":"849383a224d7478d8516b2f47e075bfb"}`+"\n", "--event-id-from id")
 	before := l.loads("call,customer,usd\na,acme,1\nb,bolt,\nc,acme,\n", flags)
 
 	for _, changed := range []string{"customer,call,usd\nacme,a,1\n", "call,customer,usd,tax\na,acme,1,0\n", "call,usd\na,1\n"} {

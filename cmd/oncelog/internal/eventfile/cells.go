@@ -14,9 +14,9 @@ type column struct {
 	name string
 	// isNumbers is set for one of the Numbers, and isText unless a flag names the column.
 	isNumbers, isText bool
-	// filled counts the cells that aren't empty. numbers counts the numbers among them, including misread ones, and
-	// spaced those with spaces around them.
-	filled, numbers, spaced int
+	// filled counts the cells that aren't empty. numbers counts the numbers among them, including misread ones,
+	// spaced those with spaces around them, and dashes those that only have a dash.
+	filled, numbers, spaced, dashes int
 	// misread and padded are the first such cells that haven't been judged, or nil.
 	misread, padded *oddCell
 	// isMisread is set once a cell is misread, and mark reads that cell. isDoubted is set once that has caused a doubt.
@@ -35,7 +35,7 @@ type oddCell struct {
 }
 
 // isNumeric reports whether most of the column's cells are numbers. Free text contains an amount now and then too.
-func (c *column) isNumeric() bool { return 2*c.numbers > c.filled }
+func (c *column) isNumeric() bool { return 2*c.numbers > c.filled-c.dashes }
 
 // noteCells looks for odd cells. It only gets valid rows, because the others aren't stored.
 func (t *table) noteCells(r row) {
@@ -51,6 +51,9 @@ func (t *table) noteCells(r row) {
 		c.noteFit(trimmed)
 		if !c.isText || trimmed == "" {
 			continue
+		}
+		if strings.Trim(trimmed, "-–—") == "" { // Accountants write a dash for no amount.
+			c.dashes++
 		}
 		c.filled++
 		t.noteNumber(c, trimmed, t.pointMayGroup(r))
@@ -169,8 +172,8 @@ func (t *table) noteNumber(c *column, cell string, pointMayGroup bool) {
 	}
 	c.isMisread, c.mark = true, mark
 	// Earlier versions took no hint from an amount with a currency, and --as-is must accept what they did.
-	if mark == DecimalComma && c.isNumeric() && (!t.findings.asIs || !strings.ContainsFunc(cell, isCurrency)) {
-		t.withCommas = c
+	if mark == DecimalComma && (!t.findings.asIs || !strings.ContainsFunc(cell, isCurrency)) {
+		t.withCommas = append(t.withCommas, c)
 	}
 }
 

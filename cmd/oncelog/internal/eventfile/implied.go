@@ -48,6 +48,10 @@ func (d *dates) ofLine(payload []byte) (time.Time, bool) {
 		return time.Time{}, false
 	}
 	field, text := timestampIn(payload)
+	if text == "" && d.options.DateOrder != "" {
+		d.findings.warn("no timestamp", "line %d and others without the field timestamp get the current time, so --date-order has no "+
+			"effect on them; add --timestamp-from with the field that has their time", d.findings.text.line)
+	}
 	if text == "" {
 		return time.Time{}, false
 	}

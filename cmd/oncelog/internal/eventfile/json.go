@@ -26,6 +26,8 @@ type jsonReader struct {
 	values jsontext.Decoder
 	base   int64
 	event  func([]byte) (oncelog.Event, error)
+	// afterZeros is set if no value has followed the last zero bytes.
+	afterZeros bool
 	// array is nil outside the brackets of an array.
 	array *jsonArray
 	// broken is set after a syntax error, until the reader has found the next event.
@@ -92,6 +94,7 @@ func (j *jsonReader) read() (Batch, error) {
 				continue
 			}
 		}
+		j.afterZeros = j.afterZeros && kind == jsontext.KindInvalid
 		switch {
 		case a == nil && kind == '[', a != nil && kind == ']':
 			if _, err := j.values.ReadToken(); err != nil {
@@ -138,6 +141,7 @@ func (j *jsonReader) dropFiller() bool {
 	case t.hasAt(i, byteOrderMark):
 		t.drop(i + len(byteOrderMark))
 	case t.hasAt(i, "\x00"):
+		j.afterZeros = true
 		t.drop(len(t.held) - len(bytes.TrimLeft(t.held[i:], "\x00")))
 	default:
 		return false
@@ -208,6 +212,9 @@ func (j *jsonReader) syntaxError(err error) error {
 	at := len(t.held)
 	syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
+	case errors.Is(err, io.EOF) && j.afterZeros:
+		j.afterZeros = false
+		return &LineError{t.lineAt(start), errors.New("the input ends with zero bytes, like an unfinished download; get it again"), true}
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case errors.Is(err, errLongEvent):

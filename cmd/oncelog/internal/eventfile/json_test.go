@@ -22,7 +22,7 @@ func TestKeepGoingInJSON(t *testing.T) {
 		first + "\n{\"id\":\n" + third:                    {first, "skipped line 2: not JSON: the line ends within an event", third},
 		first + "\n{\"id\":\n":                            {first, "skipped line 2: the input ends within an event"},
 		"{\n\n\n" + third + "\n":                          {"skipped line 1: not JSON: the line ends", third},
-		first + "\x00\n\x00\x00\n\x00" + third + "\n\x00": {first, third},
+		first + "\x00\n\x00\x00\n\x00" + third + "\n\x00": {first, third, "skipped line 4: the input ends with zero bytes"},
 		"{x\n\x00\x00" + third:                            {"skipped line 1: not JSON", third},
 		// An object within a broken event must never become an event.
 		"{\n  \"id\": x,\n  \"lines\": [\n    {\"id\": 9}\n  ]\n}\n" + third: {"skipped line 2: not JSON", third},

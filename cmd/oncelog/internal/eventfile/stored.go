@@ -1,6 +1,7 @@
 package eventfile
 
 import (
+	"bytes"
 	"encoding/hex"
 	"slices"
 	"strings"
@@ -10,10 +11,10 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// MayBeRow reports whether an event has an event_id like those of [Payloads.Rows].
+// MayBeRow reports whether an event has an event_id like those of [Payloads.Rows]. That is a hash, so no field has it.
 func MayBeRow(e *oncelog.Event) bool {
 	_, err := hex.DecodeString(e.EventID)
-	return err == nil && len(e.EventID) == len(rowHash{}.id())
+	return err == nil && len(e.EventID) == len(rowHash{}.id()) && !bytes.Contains(e.Payload, []byte(e.EventID))
 }
 
 // CompareHeader doubts a header that differs from the fields of a row that is already stored. The header goes into each

@@ -21,8 +21,8 @@ type table struct {
 	*Payloads
 	findings *findings
 	columns  []column
-	// withCommas is the last column of numbers whose first misread cell has looked like 0,10.
-	withCommas *column
+	// withCommas has the columns whose first misread cell has looked like 0,10.
+	withCommas []*column
 	// currencies has the first currency sign in each of the Numbers.
 	currencies map[string]string
 	// chain and trends are set at the first row of a table without ids.
@@ -154,10 +154,14 @@ func (t *table) doubtOrder() {
 	if t.trends == nil {
 		return
 	}
-	if column := t.trends.descending(); column != "" {
+	switch column, isClear := t.trends.descending(); {
+	case isClear:
 		t.findings.doubtAllRows("the times in the column %s descend, so a download with newer rows at the top "+
 			"would store all rows again; add --any-order. That flag doesn't recognize rows that were loaded without it, "+
 			"so leave those out, or use a new topic", column)
+	case column != "":
+		t.findings.warn("order", "the column %s may have times that descend; if the next download has newer rows at the top, "+
+			"it would store all rows again, so load such tables with --any-order, into a new topic", column)
 	}
 }
 
@@ -186,7 +190,7 @@ func (t *table) payloadOf(r row) (payload []byte, err error) {
 // pointMayGroup reports whether a table may come from a country that writes 1200 as 1.200. Spreadsheets separate fields
 // with semicolons in the countries where numbers contain commas.
 func (t *table) pointMayGroup(r row) bool {
-	return r.separator == ";" || t.withCommas != nil && t.withCommas.isNumeric()
+	return r.separator == ";" || slices.ContainsFunc(t.withCommas, (*column).isNumeric)
 }
 
 // appendCell appends the JSON value of a cell.

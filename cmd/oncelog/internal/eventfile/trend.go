@@ -26,8 +26,10 @@ type trend struct {
 	order   DateOrder
 	// isRuledOut is set once a date has only been valid in the other order.
 	isRuledOut bool
-	// first and last are the column's first and latest cell with a time. older counts the cells before first.
-	first, last         time.Time
+	// mayBeAmounts is set if the column isn't the timestamp, and has numbers. Sizes and amounts pass for Unix times too.
+	mayBeAmounts bool
+	// last is the column's latest cell with a time, and newest the greatest so far. older counts the cells that were before newest.
+	last, newest        time.Time
 	rises, falls, older int
 }
 
@@ -70,36 +72,38 @@ func (t *trend) add(cells []string, isTimestamp bool) {
 		parts = append(parts, cells[i])
 	}
 	text := strings.Join(parts, " ")
-	// Sizes and amounts pass for Unix times too.
-	if !isTimestamp && isUnixTime(text) {
-		return
-	}
 	at, ok := timeIn(text, t.order)
 	switch {
 	case !ok:
 		t.isRuledOut = isTime(text)
 		return
 	case t.last.IsZero():
-		t.first = at
+		t.mayBeAmounts = !isTimestamp && isUnixTime(text)
 	case at.After(t.last):
 		t.rises++
 	case at.Before(t.last):
 		t.falls++
 	}
 	t.last = at
-	if at.Before(t.first) {
+	if at.Before(t.newest) {
 		t.older++
+	} else {
+		t.newest = at
 	}
 }
 
-// descending returns the name of a column whose times descend, or "".
-func (t *trends) descending() string {
+// descending returns the name of a column whose times may descend, or "", and whether that is clear.
+func (t *trends) descending() (name string, isClear bool) {
 	for _, c := range t.columns {
 		// Tables of either direction have a few rows out of order, and a column of birthdays falls half of the time.
-		// One late row after a day's rows is the column's only step, but leaves few rows older than the first.
-		if !c.isRuledOut && c.falls > 3*c.rises && 4*c.older > t.rows {
-			return c.name
+		if c.isRuledOut || c.falls <= 3*c.rises {
+			continue
 		}
+		// One late row after a day's rows is the column's only step, but leaves few rows that are older.
+		if 4*c.older > t.rows && !c.mayBeAmounts {
+			return c.name, true
+		}
+		name = c.name
 	}
-	return ""
+	return name, false
 }

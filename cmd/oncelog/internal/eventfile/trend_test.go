@@ -39,6 +39,7 @@ func TestWhichTimesDescend(t *testing.T) {
 		for cell := range strings.SplitSeq(cells, "|") {
 			seen.add([]string{cell})
 		}
-		assert.Equal(t, want, seen.descending() == "at", cells)
+		column, isClear := seen.descending()
+		assert.Equal(t, want, isClear && column == "at", cells)
 	}
 }

@@ -14,7 +14,11 @@ var errWrapper = errors.New("the object only wraps an array; to publish each ele
 // isWrapper reports whether a text begins with an object whose only member is an array of objects, such as CloudTrail's
 // {"Records": [...]}. The text may end within the array, because a wrapper can have any size.
 func isWrapper(text []byte) bool {
-	ok, _ := skipWrapper(newLaxDecoder(bytes.NewReader(text)))
+	d := newLaxDecoder(bytes.NewReader(text))
+	if !openWrapper(d) || d.PeekKind() != '{' {
+		return false
+	}
+	ok, _ := skipWrapper(d)
 	return ok
 }
 
@@ -28,31 +32,35 @@ func (o *Options) mayOnlyWrap() bool {
 	if err != nil {
 		return true
 	}
-	for d := newLaxDecoder(t.source); ; {
+	for d := newLaxDecoder(t.source); openWrapper(d); {
 		if ok, isLast := skipWrapper(d); !ok || isLast {
 			return ok
 		}
 	}
+	return false
 }
 
 func newLaxDecoder(r io.Reader) *jsontext.Decoder {
 	return jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// skipWrapper reports whether the next value is a wrapper, and whether the text ends with it or within it.
+// openWrapper reports whether the next value begins like a wrapper, and reads it up to its array's first element.
+func openWrapper(d *jsontext.Decoder) bool {
+	return readsKind(d, '{') && readsKind(d, '"') && readsKind(d, '[')
+}
+
+func readsKind(d *jsontext.Decoder, kind jsontext.Kind) bool {
+	token, _ := d.ReadToken()
+	return token.Kind() == kind
+}
+
+// skipWrapper reports whether the rest of an open value fits a wrapper, and whether the text ends with it or within it.
 func skipWrapper(d *jsontext.Decoder) (ok, isLast bool) {
-	next := func(kind jsontext.Kind) bool {
-		token, _ := d.ReadToken()
-		return token.Kind() == kind
-	}
-	if !next('{') || !next('"') || !next('[') || d.PeekKind() != '{' {
-		return false, false
-	}
 	for d.PeekKind() == '{' || d.PeekKind() == jsontext.KindInvalid {
 		if err := d.SkipValue(); err != nil {
 			return errors.Is(err, io.ErrUnexpectedEOF), true
 		}
 	}
-	ok = next(']') && next('}')
+	ok = readsKind(d, ']') && readsKind(d, '}')
 	return ok, d.PeekKind() == jsontext.KindInvalid && errors.Is(d.SkipValue(), io.EOF)
 }

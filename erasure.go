@@ -29,7 +29,7 @@ var ErrErased = errors.New("erased")
 type Erasure struct {
 	// IDs are the positions of the events, in any order. A position may occur more than once.
 	IDs []uint64 `json:"ids,omitempty"`
-	// Expired also purges the remains of all events that retention has removed.
+	// Expired also purges the remains of all events that retention has removed. Their dead letters stay, without their reasons.
 	Expired bool `json:"expired,omitzero"`
 	// Log is the id of the log that IDs refer to. Always set it if you know it, because a restored
 	// log reuses positions. With the id of another log, nothing is erased.
@@ -64,6 +64,9 @@ type Erased struct {
 	Count uint64 `json:"erased"`
 	// Pending names the nodes whose files may still contain the events.
 	Pending []string `json:"pending"`
+	// ReasonsLeft names the consumers whose reasons for failures may still quote events that retention has removed. That
+	// only happens during an upgrade, so repeat the erasure with Expired after it.
+	ReasonsLeft []string `json:"reasons_left,omitzero"`
 }
 
 // Erasures describes all erasures of a log.

@@ -50,6 +50,15 @@ func (s *Server) consumer(ctx context.Context, c *call) (wire.ConsumerDetails, e
 	return wire.WithClaims(found), err
 }
 
+// job handles GET /consumers/{name}/events/{id}.
+func (s *Server) job(ctx context.Context, c *call) (oncelog.Job, error) {
+	id, err := eventID(c.PathValue("id"))
+	if err != nil {
+		return oncelog.Job{}, err
+	}
+	return s.cfg.Consumers.Job(ctx, c.name, id)
+}
+
 func validConsumerName(_ http.ResponseWriter, r *http.Request) error {
 	return oncelog.CheckConsumerName(r.PathValue("name"))
 }

@@ -90,8 +90,15 @@ func (s *Server) removeDeadLetter(ctx context.Context, c *call) (none noContent,
 }
 
 // retryDeadLetters handles POST /consumers/{name}/dead/retry.
-func (s *Server) retryDeadLetters(ctx context.Context, c *call, retry wire.Retry) (wire.Retried, error) {
-	count, err := s.cfg.Consumers.RetryDeadLetters(ctx, c.name, retry.IDs)
+func (s *Server) retryDeadLetters(ctx context.Context, c *call, retry wire.Retry) (oncelog.Retried, error) {
+	retried, err := s.cfg.Consumers.RetryDeadLetters(ctx, c.name, retry.IDs)
+	c.audit(retried.Count > 0, "consumer", c.name, "count", retried.Count)
+	return retried, asUnknown(err)
+}
+
+// removeDeadLetters handles DELETE /consumers/{name}/dead.
+func (s *Server) removeDeadLetters(ctx context.Context, c *call) (wire.Removed, error) {
+	count, err := s.cfg.Consumers.RemoveDeadLetters(ctx, c.name)
 	c.audit(count > 0, "consumer", c.name, "count", count)
-	return wire.Retried{Count: count}, asUnknown(err)
+	return wire.Removed{Count: count}, asUnknown(err)
 }

@@ -233,17 +233,29 @@ func (l *fakeLog) PauseConsumer(_ context.Context, name string, isPaused bool) (
 	return c.Consumer, nil
 }
 
-func (l *fakeLog) RetryDeadLetters(_ context.Context, name string, ids []uint64) (uint64, error) {
+func (l *fakeLog) RetryDeadLetters(_ context.Context, name string, ids []uint64) (oncelog.Retried, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c, err := l.find(name)
 	if err != nil {
-		return 0, err
+		return oncelog.Retried{}, err
 	}
 	left := slices.DeleteFunc(slices.Clone(c.dead), func(d oncelog.DeadLetter) bool { return len(ids) == 0 || slices.Contains(ids, d.ID) })
 	retried := len(c.dead) - len(left)
 	c.dead, c.Dead = left, len(left)
-	return uint64(retried), nil
+	return oncelog.Retried{Count: uint64(retried)}, nil
+}
+
+func (l *fakeLog) RemoveDeadLetters(ctx context.Context, name string) (uint64, error) {
+	all, err := l.RetryDeadLetters(ctx, name, nil)
+	return all.Count, err
+}
+
+func (l *fakeLog) Job(_ context.Context, name string, id uint64) (oncelog.Job, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, err := l.find(name)
+	return oncelog.Job{ID: id, State: oncelog.JobWaiting}, err
 }
 
 func (l *fakeLog) RemoveDeadLetter(_ context.Context, name string, id uint64) error {

@@ -159,8 +159,13 @@ type Consumers interface {
 	// DeadLetters returns up to limit dead letters with ids above after, sorted by id.
 	DeadLetters(ctx context.Context, name string, after uint64, limit int) ([]oncelog.DeadLetter, error)
 	RemoveDeadLetter(ctx context.Context, name string, id uint64) error
-	// RetryDeadLetters gives dead letters back to the workers, or all of them if ids is empty. It returns their number.
-	RetryDeadLetters(ctx context.Context, name string, ids []uint64) (uint64, error)
+	// RetryDeadLetters gives dead letters back to the workers, or all of them if ids is empty. It also wakes the postponed
+	// events among the ids.
+	RetryDeadLetters(ctx context.Context, name string, ids []uint64) (oncelog.Retried, error)
+	// RemoveDeadLetters removes all dead letters, and returns their number.
+	RemoveDeadLetters(ctx context.Context, name string) (uint64, error)
+	// Job returns what a consumer has done with an event.
+	Job(ctx context.Context, name string, id uint64) (oncelog.Job, error)
 	// PauseConsumer pauses a consumer, or resumes it if isPaused is false.
 	PauseConsumer(ctx context.Context, name string, isPaused bool) (oncelog.Consumer, error)
 	// DefineConsumer is PutConsumer, but returns an [oncelog.ErrUnauthorized] instead of changing which

@@ -121,7 +121,9 @@ var samples = []sample{
 	{`POST /consumers/mailer/seek {"after":3}`, "consume", refused},
 	{"POST /consumers/mailer/pause", "consume", refused},
 	{"POST /consumers/mailer/resume", "consume", refused},
+	{"GET /consumers/mailer/events/3", "consume read define", refused},
 	{"GET /consumers/mailer/dead", "consume", refused},
+	{"DELETE /consumers/mailer/dead", "consume", refused},
 	{`POST /consumers/mailer/dead/retry {"ids":[3],"all":false}`, "consume", refused},
 	{"DELETE /consumers/mailer/dead/3", "consume", refused},
 

@@ -558,6 +558,17 @@ func (s *stub) RemoveDeadLetter(_ context.Context, name string, id uint64) error
 	return s.call("RemoveDeadLetter", name, id)
 }
 
-func (s *stub) RetryDeadLetters(_ context.Context, name string, ids []uint64) (uint64, error) {
-	return result[uint64](s, "RetryDeadLetters", name, ids)
+func (s *stub) RetryDeadLetters(_ context.Context, name string, ids []uint64) (oncelog.Retried, error) {
+	count, err := result[uint64](s, "RetryDeadLetters", name, ids)
+	return oncelog.Retried{Count: count}, err
+}
+
+func (s *stub) RemoveDeadLetters(_ context.Context, name string) (uint64, error) {
+	return result[uint64](s, "RemoveDeadLetters", name)
+}
+
+func (s *stub) Job(_ context.Context, name string, id uint64) (oncelog.Job, error) {
+	job, err := result[oncelog.Job](s, "Job", name, id)
+	job.State = oncelog.JobFailing
+	return job, err
 }

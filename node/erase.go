@@ -15,7 +15,8 @@ import (
 func (n *Node) newEraser() *erase.Eraser {
 	return &erase.Eraser{
 		Group: n.group, Cluster: n.asCluster(), Pause: n.config.purgePause, Patience: n.config.purgePatience,
-		Logger: n.config.Logger.With("component", "erase"),
+		ClearReasons: func(ctx context.Context) ([]string, error) { return n.consumers.ClearReasons(ctx) },
+		Logger:       n.config.Logger.With("component", "erase"),
 	}
 }
 

@@ -342,7 +342,7 @@ func useJobs(t *testing.T, n *Node, name string) {
 	require.NoError(t, err)
 	retried, err := k.RetryDeadLetters(ctx, name, []uint64{got.Events[0].ID})
 	require.NoError(t, err)
-	require.EqualValues(t, 1, retried)
+	require.EqualValues(t, 1, retried.Count)
 	_, err = k.PauseConsumer(ctx, name, true)
 	require.NoError(t, err)
 }

@@ -94,7 +94,7 @@ func (q queue) retry(ids ...uint64) uint64 {
 	q.t.Helper()
 	retried, err := q.n.consumers.RetryDeadLetters(q.t.Context(), "jobs", ids)
 	require.NoError(q.t, err)
-	return retried
+	return retried.Count
 }
 
 // requireOnTime waits for the next event, and requires that it has waited for its delay, but hardly longer.

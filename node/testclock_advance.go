@@ -67,6 +67,15 @@ func (c *TestClock) advance(ctx context.Context, getTarget func() time.Time) err
 	}
 }
 
+// awaitAdvance waits until no advance is in progress, or ctx ends.
+func (c *TestClock) awaitAdvance(ctx context.Context) {
+	select {
+	case c.turn <- struct{}{}:
+		<-c.turn
+	case <-ctx.Done():
+	}
+}
+
 func (c *TestClock) unfinished(reason error) error {
 	return fmt.Errorf("%w: the test clock has only reached %s; to finish, advance it to the target's date: %s",
 		oncelog.ErrOutcomeUnknown, c.Now().Format(time.RFC3339), reason.Error())

@@ -156,6 +156,10 @@ func FuzzDecode(f *testing.F) {
 	f.Add(EncodeOperations(Batch{Number: 1, OldestOpen: 1, Operations: []Operation{
 		NewPutConsumer(consumer.Put{Name: "c", Settings: oncelog.ConsumerSettings{Delay: time.Hour}}),
 		NewAckClaim(consumer.Ack{Name: "c", Claim: 1, Steps: []consumer.Step{{Failed: 1, HasPause: true, Pause: 90_000, Aside: true}}}),
+		NewAckClaim(consumer.Ack{Name: "c", Claim: 1, Steps: []consumer.Step{{Failed: 1, Until: 9}}, Postponed: []consumer.Postponement{{Refusal: "late"}}}),
+		NewTakeLanes(consumer.Take{Name: "c", Redeliveries: []consumer.Redelivery{{ID: 1}}, Held: []uint8{3}}),
+		NewWakeEvents(consumer.Wake{Name: "c", Version: 2, Events: []consumer.Postponed{{Attempts: 1}}, AreFirst: true}),
+		NewClearReasons(consumer.Clear{Name: "c", Failures: []consumer.Failure{{ID: 1, Attempts: 2, At: 3}}}),
 		NewPauseConsumer(consumer.Pause{Name: "c"}), NewRetryLetters(consumer.Retry{Name: "c", IDs: []uint64{1}}),
 	}}))
 	redelivery := NewTakeLanes(consumer.Take{Name: "c", Member: "m", Through: 9, Redeliveries: []consumer.Redelivery{{ID: 9, Attempts: 5}}, Gone: []uint64{8}})
@@ -181,7 +185,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
 		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds, KindBalances,
-			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules, KindChanges, KindJobs:
+			KindStatements, KindFunctions, KindEras, KindThresholds, KindNoticeRules, KindChanges, KindJobs, KindPostponed:
 			if len(c.Batches) > 1 || c.Kind != KindOf(command(c.Batches[0], 0)) {
 				return // command encodes one batch
 			}

@@ -51,8 +51,21 @@ func NewRetryLetters(r consumer.Retry) Operation {
 	return Operation{Code: RetryLetters, Argument: r.Encode()}
 }
 
+// NewWakeEvents returns the operation that gives postponed events back to the workers.
+func NewWakeEvents(w consumer.Wake) Operation {
+	return Operation{Code: WakeEvents, Argument: w.Encode()}
+}
+
+// NewClearReasons returns the operation that replaces the reasons of a consumer's failures.
+func NewClearReasons(c consumer.Clear) Operation {
+	return Operation{Code: ClearReasons, Argument: c.Encode()}
+}
+
 // kindOfAck is like kindOfPut.
 func kindOfAck(a *consumer.Ack) Kind {
+	if a.Postpones() {
+		return KindPostponed
+	}
 	if slices.ContainsFunc(a.Steps, func(s consumer.Step) bool { return s.Aside }) {
 		return KindJobs
 	}
@@ -82,6 +95,9 @@ func kindOfPut(p *consumer.Put) Kind {
 
 // kindOfTake is like kindOfPut.
 func kindOfTake(t *consumer.Take) Kind {
+	if t.NeedsShelves() {
+		return KindPostponed
+	}
 	if t.IsNew() {
 		return KindRetries
 	}

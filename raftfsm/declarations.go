@@ -64,6 +64,10 @@ const (
 	PauseConsumer OperationCode = 25
 	// RetryLetters gives dead letters back to the workers, see [NewRetryLetters].
 	RetryLetters OperationCode = 26
+	// WakeEvents gives postponed events back to the workers, see [NewWakeEvents].
+	WakeEvents OperationCode = 27
+	// ClearReasons replaces the reasons of a consumer's failures, see [NewClearReasons].
+	ClearReasons OperationCode = 28
 )
 
 // declaration is all that this package needs to know about an operation. The first three fields are required.
@@ -133,6 +137,15 @@ var declarations = map[OperationCode]declaration{
 	RetryLetters: {
 		kind: KindJobs, check: decodes(consumer.DecodeRetry, nil), traits: ofConsumers,
 		apply: onConsumers(consumer.DecodeRetry, (*consumer.Change).Retry),
+	},
+	WakeEvents: {
+		kind: KindPostponed, check: decodes(consumer.DecodeWake, nil), traits: ofConsumers,
+		apply: onConsumers(consumer.DecodeWake, (*consumer.Change).Wake),
+	},
+	// It always comes with an erasure, which has the description and starts the purge.
+	ClearReasons: {
+		kind: KindPostponed, check: decodes(consumer.DecodeClear, nil), traits: ofConsumers,
+		apply: onConsumers(consumer.DecodeClear, (*consumer.Change).Clear),
 	},
 	SkipClaims: {kind: KindRetries, check: hasLength(0, 0), apply: (*draft).skipClaims, traits: ofConsumers | housekeeping},
 

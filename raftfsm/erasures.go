@@ -87,7 +87,7 @@ func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 
 // requestedErasure returns what a person has asked an EraseEvents to erase, so that they can repeat it in another log.
 //
-// With Expired, the entry also has the dead letters and failing events that retention has removed. Nobody has named those, and the
+// With Expired, an entry of 0.14.0 also has the dead letters and failing events that retention has removed. Nobody has named those, and the
 // other log may still have them. They look like removed events that the person has named, so all of these are doubtful.
 func (o *Operation) requestedErasure() (e oncelog.Erasure, doubtful []uint64) {
 	plan, _ := decodeErasure(o.Argument) // check has accepted it

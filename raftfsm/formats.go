@@ -60,6 +60,9 @@ const (
 	// KindJobs is a KindChanges that may also delay or pause a consumer, retry its dead letters, and set an event
 	// aside early.
 	KindJobs Kind = 18
+	// KindPostponed is a KindJobs that may also postpone and wake a consumer's events, hold the lanes of separate events,
+	// and clear the reasons of failures.
+	KindPostponed Kind = 19
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
@@ -95,6 +98,7 @@ var formats = [...]format{
 	KindNoticeRules: {store: 13},
 	KindChanges:     {store: version.Changes},
 	KindJobs:        {store: 15},
+	KindPostponed:   {store: 16},
 }
 
 func (m *machine) hasHadConsumers() bool { return !m.consumers.IsZero() }

@@ -126,6 +126,9 @@ func (m *machine) operate(operations []Operation, hasTopic func(string) bool) (r
 		}
 	}
 	d.raiseVersion(used, &d.step)
+	if d.consumerChange != nil {
+		d.step.Moves = d.consumerChange.Moves
+	}
 	// The limits apply to the result, so a batch can replace a token in a full list. All versions
 	// must give the same reason, so the order of these checks must never change.
 	switch {

@@ -109,7 +109,7 @@ func askConsumer[T any](
 // nothing decodes a response without a body.
 func nothing([]byte) (none struct{}, err error) { return none, nil }
 
-// RemoveConsumer removes a consumer with its position and its dead letters.
+// RemoveConsumer removes a consumer with its position, its dead letters and its postponed events.
 func (c *Client) RemoveConsumer(ctx context.Context, name string) error {
 	_, err := askConsumer(ctx, c, name, request{method: http.MethodDelete}, nothing)
 	return err
@@ -139,8 +139,21 @@ func (c *Client) DeadLetters(ctx context.Context, name string) iter.Seq2[oncelog
 	}
 }
 
-// RemoveDeadLetter removes a dead letter, or skips an event that keeps failing. The log keeps the
-// event.
+// Job returns what a consumer has done with the event at a position. The error is an [oncelog.ErrNotFound] if the consumer
+// doesn't select that event.
+func (c *Client) Job(ctx context.Context, name string, id uint64) (oncelog.Job, error) {
+	r := request{method: http.MethodGet, path: "/events/" + strconv.FormatUint(id, 10)}
+	return askConsumer(ctx, c, name, r, wire.Decode[oncelog.Job])
+}
+
+// RemoveAllDeadLetters removes a consumer's dead letters, and returns their number. The log keeps the events.
+func (c *Client) RemoveAllDeadLetters(ctx context.Context, name string) (uint64, error) {
+	removed, err := askConsumer(ctx, c, name, request{method: http.MethodDelete, path: "/dead"}, wire.Decode[wire.Removed])
+	return removed.Count, err
+}
+
+// RemoveDeadLetter removes a dead letter, skips an event that keeps failing, or drops a postponed event. The log keeps
+// the event.
 func (c *Client) RemoveDeadLetter(ctx context.Context, name string, id uint64) error {
 	r := request{method: http.MethodDelete, path: "/dead/" + strconv.FormatUint(id, 10)}
 	_, err := askConsumer(ctx, c, name, r, nothing)
@@ -158,7 +171,8 @@ func (c *Client) ResumeConsumer(ctx context.Context, name string) (oncelog.Consu
 }
 
 // RetryDeadLetters gives dead letters back to a consumer's workers, with no attempt used, and returns their number.
-// It takes up to [oncelog.MaxRetriedLetters] ids, and ignores ids that aren't dead letters.
+// It takes up to [oncelog.MaxRetriedLetters] ids. A postponed event among them is delivered now, and any other id that
+// isn't a dead letter is ignored. So is a letter whose event retention has removed.
 func (c *Client) RetryDeadLetters(ctx context.Context, name string, ids ...uint64) (uint64, error) {
 	if len(ids) == 0 {
 		return 0, nil
@@ -173,6 +187,6 @@ func (c *Client) RetryAllDeadLetters(ctx context.Context, name string) (uint64, 
 
 func (c *Client) retryDeadLetters(ctx context.Context, name string, ids []uint64) (uint64, error) {
 	r := request{method: http.MethodPost, path: "/dead/retry", document: wire.Retry{IDs: ids, All: len(ids) == 0}}
-	retried, err := askConsumer(ctx, c, name, r, wire.Decode[wire.Retried])
+	retried, err := askConsumer(ctx, c, name, r, wire.Decode[oncelog.Retried])
 	return retried.Count, err
 }

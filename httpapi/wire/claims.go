@@ -82,6 +82,9 @@ type Ack struct {
 	// Failed lists events that aren't done, even if Through or Events includes them. Each must be
 	// the first unsettled event of its lane.
 	Failed []Failure `json:"failed,omitempty"`
+	// Postponed lists events that are delivered again at a date. For their lanes, they are done. A worker must repeat them in
+	// each ack of the claim, or an ack that follows a lost one would make them done for the consumer too.
+	Postponed []Postponement `json:"postponed,omitempty"`
 	// Release gives back the remaining events. That doesn't count as an attempt.
 	Release bool `json:"release,omitzero"`
 	// Keep, unless it's empty, gives back all lanes except these. That changes the claim's number,
@@ -89,6 +92,12 @@ type Ack struct {
 	// field is allowed in a [ClaimRequest].
 	Keep   []int  `json:"keep,omitempty"`
 	Member string `json:"member,omitzero"`
+}
+
+// Postponement describes an event that a worker wants again at a date.
+type Postponement struct {
+	ID    uint64    `json:"id"`
+	Until time.Time `json:"until"`
 }
 
 // Failure describes an event that has failed.
@@ -142,6 +151,12 @@ func (a *Ack) check(f *errorList, at string) {
 	f.check(a.Claim != 0, at+"/claim", "must be the number of a claim")
 	f.check(len(a.Events) <= oncelog.MaxClaimEvents, at+"/events", "must have at most %d ids", oncelog.MaxClaimEvents)
 	f.check(len(a.Failed) <= oncelog.MaxClaimEvents, at+"/failed", "must have at most %d events", oncelog.MaxClaimEvents)
+	f.check(len(a.Postponed) <= oncelog.MaxClaimEvents, at+"/postponed", "must have at most %d events", oncelog.MaxClaimEvents)
+	for i, p := range a.Postponed[:min(len(a.Postponed), oncelog.MaxClaimEvents)] {
+		if p.ID == 0 || p.Until.IsZero() {
+			f.check(false, fmt.Sprintf("%s/postponed/%d", at, i), "must have id and until")
+		}
+	}
 	for i, failed := range a.Failed[:min(len(a.Failed), oncelog.MaxClaimEvents)] {
 		pointer := fmt.Sprintf("%s/failed/%d", at, i)
 		f.check(failed.ID != 0, pointer+"/id", "must be the id of an event")

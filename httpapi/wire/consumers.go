@@ -81,6 +81,7 @@ type consumerDocument struct {
 	Lag          uint64                  `json:"lag"`
 	Oldest       *time.Time              `json:"oldest"`
 	Dead         int                     `json:"dead"`
+	Postponed    uint64                  `json:"postponed,omitzero"`
 	Blocked      string                  `json:"blocked,omitzero"`
 	Claims       []oncelog.ConsumerClaim `json:"claims,omitzero"`
 	Failing      int                     `json:"failing"`
@@ -110,7 +111,7 @@ func WithClaims(c oncelog.Consumer) ConsumerDetails {
 func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 	doc := consumerDocument{
 		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings),
-		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
+		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Postponed: c.Postponed, Blocked: c.Blocked,
 		Failing: c.Failing, Stuck: c.Stuck, Waiting: c.Waiting, Selection: c.Selection, Origin: c.Origin,
 		NextDue: c.NextDue.UTC(), PausedAt: c.PausedAt.UTC(), LastDone: c.LastDone.UTC(), LagIsPartial: c.LagIsPartial,
 	}
@@ -131,7 +132,7 @@ func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 
 func (doc *consumerDocument) consumer() oncelog.Consumer {
 	c := oncelog.Consumer{
-		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Blocked: doc.Blocked,
+		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Postponed: doc.Postponed, Blocked: doc.Blocked,
 		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting,
 		Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
 		NextDue: doc.NextDue, PausedAt: doc.PausedAt, LastDone: doc.LastDone, LagIsPartial: doc.LagIsPartial,
@@ -166,7 +167,7 @@ func (r *Retry) check(f *errorList) {
 	f.check(isValid, "/ids", `must have 1 to 1,000 ids, or be left out with "all": true`)
 }
 
-// Retried is the response to a [Retry].
-type Retried struct {
-	Count uint64 `json:"retried"`
+// Removed is the response to the removal of all dead letters.
+type Removed struct {
+	Count uint64 `json:"removed"`
 }

@@ -86,6 +86,9 @@ func (d *Decoder) checkValue(name string, value jsontext.Value, t reflect.Type) 
 	}
 	switch kind := value.Kind(); t.Kind() {
 	case reflect.Struct:
+		if t == reflect.TypeFor[time.Time]() {
+			return errors.New("must be a time with an offset, such as 2030-02-01T09:00:00Z")
+		}
 		return errors.New("must be a JSON object")
 	case reflect.Slice:
 		if t.Elem().Kind() == reflect.String {

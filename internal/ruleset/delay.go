@@ -3,7 +3,9 @@ package ruleset
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog"
 )
@@ -23,7 +25,31 @@ func Undercutting(rules []oncelog.RetentionRule, s *oncelog.ConsumerSettings) (r
 	if s.Delay <= 0 {
 		return rule, false
 	}
-	topics := s.Topics
+	for _, r := range applying(rules, s.Topics) {
+		if r.MaxAge > 0 && r.MaxAge <= s.Delay {
+			return r, true
+		}
+	}
+	return rule, false
+}
+
+// ShortestNewAge returns the shortest max-age that applies to any of the topics, or 0 if there is none, or if the same rules
+// applied before.
+func ShortestNewAge(before, after []oncelog.RetentionRule, topics oncelog.TopicPatterns) (age time.Duration) {
+	rules := applying(after, topics)
+	if slices.Equal(rules, applying(before, topics)) {
+		return 0
+	}
+	for _, r := range rules {
+		if r.MaxAge > 0 && (age == 0 || r.MaxAge < age) {
+			age = r.MaxAge
+		}
+	}
+	return age
+}
+
+// applying returns the rules that apply to any of a consumer's topics.
+func applying(rules []oncelog.RetentionRule, topics oncelog.TopicPatterns) (all []oncelog.RetentionRule) {
 	if len(topics) == 0 {
 		topics = oncelog.TopicPatterns{"*"}
 	}
@@ -36,11 +62,10 @@ func Undercutting(rules []oncelog.RetentionRule, s *oncelog.ConsumerSettings) (r
 		}
 		general := find(topic)
 		for _, r := range rules {
-			applies := r == general || isPrefix && strings.HasPrefix(r.Topic, prefix)
-			if applies && r.MaxAge > 0 && r.MaxAge <= s.Delay {
-				return r, true
+			if r == general || isPrefix && strings.HasPrefix(r.Topic, prefix) {
+				all = append(all, r)
 			}
 		}
 	}
-	return rule, false
+	return all
 }

@@ -84,6 +84,8 @@ type Consumer struct {
 	Failing []Failing
 	// PausedAt is the time of the entry that has paused the consumer, in nanoseconds since 1970, or 0.
 	PausedAt int64
+	// Shelf describes the postponed events, which are in the store.
+	Shelf Shelf
 	// LastDone is the time of the last entry that reported an event as done, in nanoseconds since
 	// 1970, or 0. It isn't encoded, so it differs between nodes, and no result may depend on it.
 	LastDone int64
@@ -115,8 +117,8 @@ type Claim struct {
 	Alone bool
 	// Selection is the consumer's [SelectionOf] when the claim was made.
 	Selection uint64
-	// Redeliveries contains the events of a claim without lanes. Dead means that they are dead
-	// letters.
+	// Redeliveries contains the events of a claim of separate events. Dead means that they are dead
+	// letters. Such a claim only has lanes to keep other workers out of them, see [Take.Held].
 	Redeliveries []Redelivery
 	Dead         bool
 }
@@ -206,6 +208,8 @@ type Change struct {
 	// Troubles contains the events that failed and will be retried, and those that no longer do, in
 	// this order.
 	Troubles []Trouble
+	// Moves contains the changes to the shelves, in this order.
+	Moves []Move
 	// Changed and Removed contain the names of consumers.
 	Changed, Removed []string
 	// IsErased reports whether an event is erased.
@@ -302,13 +306,14 @@ func (c *Consumer) set(s oncelog.ConsumerSettings) error {
 }
 
 // Delete removes a consumer, or one of its dead letters. If the event is still failing, Delete
-// skips it. It returns 0 if the event is neither.
+// skips it. It returns 0 if the event is neither, even if it has dropped the event from the shelf.
 func (c *Change) Delete(d *Delete) (uint64, error) {
 	own := c.edit(d.Name)
 	if own == nil {
 		return 0, ErrUnknown
 	}
 	if d.Letter != 0 {
+		c.unshelve(own, d.Letter)
 		if _, ok := slices.BinarySearch(own.Dead, d.Letter); ok {
 			c.finishRedelivery(own, d.Letter, true)
 			return 1, nil
@@ -321,6 +326,9 @@ func (c *Change) Delete(d *Delete) (uint64, error) {
 		return 1, nil
 	}
 	c.forget(own, func(*Failing) bool { return true })
+	if own.HasShelf() {
+		c.Moves = append(c.Moves, Move{Consumer: d.Name, RemoveAll: true})
+	}
 	for _, id := range own.Dead {
 		c.Letters = append(c.Letters, Letter{Consumer: d.Name, ID: id, Removed: true})
 	}
@@ -332,7 +340,8 @@ func (c *Change) Delete(d *Delete) (uint64, error) {
 }
 
 // Seek moves all lanes and ends all claims. Events that were set aside are delivered again with the
-// others if the consumer moves to a position before them. Otherwise, they are skipped, unless they were dead letters.
+// others if the consumer moves to a position before them. Otherwise, they are skipped, unless they were dead letters
+// or postponed. The shelf stays as it is.
 func (c *Change) Seek(s *Seek) (uint64, error) {
 	own := c.edit(s.Name)
 	if own == nil {
@@ -388,9 +397,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 			break
 		}
 		lane := &own.Lanes[l.Lane]
-		if holder := own.Claim(lane.Claim); holder != nil && c.Tick >= holder.Until {
-			c.expire(own, *holder)
-		}
+		c.expireHolder(own, lane)
 		suspect := lane.Done < lane.Suspect
 		if lane.Done == l.Done && lane.Claim == 0 && c.Tick >= lane.Wait && (!suspect || p.Alone) {
 			lane.Claim = number
@@ -408,7 +415,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 		Through: p.Through, Alone: p.Alone, Selection: p.Selection, Dead: p.Dead,
 	}
 	if len(p.Redeliveries)+len(p.Gone) > 0 {
-		claim.Redeliveries = c.redeliver(own, p)
+		claim.Redeliveries = c.redeliver(own, p, number)
 		granted = len(claim.Redeliveries) > 0
 	}
 	if !granted {
@@ -425,7 +432,21 @@ func (c *Consumer) holds(p *Take, lane uint8) bool {
 		return false
 	}
 	claim := c.Claim(c.Lanes[lane].Claim)
-	return claim != nil && claim.Member == p.Member && p.Through <= claim.Through
+	return claim != nil && claim.Member == p.Member && p.Through <= claim.LanesThrough()
+}
+
+// LanesThrough returns the position up to which a claim has the events of its lanes. It's 0 for a claim of separate events.
+func (k *Claim) LanesThrough() uint64 {
+	if len(k.Redeliveries) > 0 {
+		return 0
+	}
+	return k.Through
+}
+
+// IsClaimed reports whether a worker has an event of a lane at a tick.
+func (c *Consumer) IsClaimed(id uint64, lane int, tick uint64) bool {
+	claim := c.Claim(c.Lanes[lane].Claim)
+	return claim != nil && tick < claim.Until && id <= claim.LanesThrough()
 }
 
 // SelectionOf returns a hash of the settings that determine the consumer's events and their lanes.
@@ -446,13 +467,20 @@ func (c *Consumer) end(number uint64) {
 	c.Claims = slices.DeleteFunc(c.Claims, func(k Claim) bool { return k.Number == number })
 }
 
+// expireHolder ends the claim that has a lane, if its lease has ended.
+func (c *Change) expireHolder(own *Consumer, lane *Lane) {
+	if holder := own.Claim(lane.Claim); holder != nil && c.Tick >= holder.Until {
+		c.expire(own, *holder)
+	}
+}
+
 // expire ends a claim whose lease has ended. If the claim was for a single event, that event has
 // failed. Otherwise, all its events become suspect.
 func (c *Change) expire(own *Consumer, claim Claim) {
 	c.expireRedeliveries(own, &claim)
 	for i := range own.Lanes {
 		lane := &own.Lanes[i]
-		if lane.Claim != claim.Number {
+		if lane.Claim != claim.Number || len(claim.Redeliveries) > 0 {
 			continue
 		}
 		if own.Tracks && lane.Done >= claim.Through {
@@ -492,6 +520,9 @@ func (c *Change) Ack(a *Ack) (uint64, error) {
 		if int(s.Lane) >= len(own.Lanes) || own.Lanes[s.Lane].Claim != a.Claim || own.Lanes[s.Lane].Done != s.Seen {
 			return 0, ErrChanged
 		}
+	}
+	for _, p := range a.Postponed {
+		c.postpone(own, p)
 	}
 	for _, s := range a.Steps {
 		lane := &own.Lanes[s.Lane]

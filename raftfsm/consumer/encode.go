@@ -53,6 +53,13 @@ type Take struct {
 	Redeliveries []Redelivery
 	Gone         []uint64
 	Dead         bool
+	// Held is empty, or has the lane of each redelivery. The claim then only gets an event together with its lane.
+	Held []uint8
+}
+
+// NeedsShelves reports whether t uses what came with shelves.
+func (t *Take) NeedsShelves() bool {
+	return len(t.Held) > 0 || max(len(t.Redeliveries), len(t.Gone)) > MaxRedeliveries
 }
 
 // redelivers reports whether t has fields that earlier versions don't know.
@@ -73,6 +80,8 @@ type Ack struct {
 	// All means that all events except those in Steps are done. Release ends the claim.
 	All, Release bool
 	Steps        []Step
+	// Postponed has those of the events that the steps settle that aren't done, but wait for a date.
+	Postponed []Postponement
 }
 
 // Step describes the progress of one lane.
@@ -90,6 +99,8 @@ type Step struct {
 	Pause    uint64
 	// Aside sets the event aside without waiting for more attempts, if the consumer allows that. It needs HasPause.
 	Aside bool
+	// Until, unless it's 0, lets the event wait on the shelf instead. It's in milliseconds since 1970.
+	Until uint64
 }
 
 // Seek moves a consumer to the position after the event After.
@@ -101,6 +112,9 @@ type Seek struct {
 // trueAndMore extends a boolean that earlier versions have. In a [Put], a delay follows. In a [Step], it means Aside,
 // and in a [Trouble], WasDead.
 const trueAndMore = 2
+
+// wasPostponed extends trueAndMore in a [Trouble].
+const wasPostponed = 3
 
 // Encode returns what [DecodePut] decodes.
 func (p *Put) Encode() []byte {
@@ -184,7 +198,7 @@ func (t *Take) Encode() []byte {
 		for _, id := range t.Gone {
 			dst = binary.AppendUvarint(dst, id)
 		}
-		dst = appendBool(dst, t.Dead)
+		dst = append(appendBool(dst, t.Dead), t.Held...)
 	}
 	return dst
 }
@@ -210,8 +224,11 @@ func DecodeTake(data []byte) (t Take, err error) {
 	t.Idle = list(&r, maxLanes, seen)
 	if r.more() {
 		t.Redeliveries = r.redeliveries()
-		t.Gone = list(&r, MaxRedeliveries, r.number)
+		t.Gone = list(&r, MaxWoken, r.number)
 		t.Dead = r.bool()
+	}
+	if r.more() {
+		t.Held = slices.Clone(r.take(uint64(len(t.Redeliveries))))
 	}
 	return t, r.end()
 }
@@ -233,6 +250,9 @@ func (a *Ack) Encode() []byte {
 			dst[len(dst)-1] = trueAndMore
 		}
 		dst = binary.AppendUvarint(dst, s.Pause)
+	}
+	if a.Postpones() {
+		dst = a.appendPostponements(dst)
 	}
 	return dst
 }
@@ -256,16 +276,21 @@ func DecodeAck(data []byte) (a Ack, err error) {
 		s.Pause = r.number()
 		return s
 	})
+	if r.more() {
+		r.postponements(&a)
+	}
 	return a, r.end()
 }
 
 // An encoded consumer begins with its version. Version 2 added Tracks, and the Redeliveries and
-// Dead of claims. Version 3 added the conditions.
+// Dead of claims. Version 3 added the conditions, version 4 the delay and the pause, and version 5
+// [Consumer.numberedFields].
 const (
 	firstVersion    = 1
 	trackingVersion = 2
 	filteredVersion = 3
 	delayedVersion  = 4
+	numberedVersion = 5
 )
 
 // Encode returns the consumer in the store's format, without its dead letters and failing events.
@@ -279,6 +304,9 @@ func (c *Consumer) Encode() []byte {
 	}
 	if c.Settings.Delay > 0 || c.IsPaused() {
 		version = delayedVersion
+	}
+	if c.HasShelf() {
+		version = numberedVersion
 	}
 	dst := binary.AppendUvarint(appendSettings(appendText([]byte{version}, c.Name), &c.Settings), c.Whole)
 	for _, l := range c.Lanes {
@@ -299,9 +327,9 @@ func (c *Consumer) Encode() []byte {
 	for _, e := range c.Ended {
 		dst = binary.BigEndian.AppendUint64(binary.AppendUvarint(dst, e.Claim), e.Sum)
 	}
-	if version == delayedVersion {
+	if version >= delayedVersion {
 		dst = appendDelay(appendTexts(dst, c.Settings.Where), c.Settings.Delay)
-		return binary.AppendUvarint(dst, uint64(c.PausedAt))
+		return c.appendNumberedFields(binary.AppendUvarint(dst, uint64(c.PausedAt)))
 	}
 	return appendConditions(dst, &c.Settings)
 }
@@ -311,8 +339,8 @@ func (c *Consumer) Encode() []byte {
 func decodeConsumer(data []byte) (*Consumer, error) {
 	r := reader{data: data}
 	version := r.byte()
-	if version < firstVersion || version > delayedVersion {
-		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, delayedVersion)
+	if version < firstVersion || version > numberedVersion {
+		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, numberedVersion)
 	}
 	c := &Consumer{Name: r.name(), Settings: r.settings(), Whole: r.number(), Tracks: version >= trackingVersion}
 	c.Lanes = make([]Lane, c.Settings.Lanes)
@@ -334,9 +362,12 @@ func decodeConsumer(data []byte) (*Consumer, error) {
 	if version >= filteredVersion {
 		c.Settings.Where = r.conditions()
 	}
-	if version == delayedVersion {
+	if version >= delayedVersion {
 		c.Settings.Delay = r.delay()
 		c.PausedAt = int64(r.number())
+	}
+	if version == numberedVersion {
+		r.numberedFields(c)
 	}
 	return c, r.end()
 }
@@ -367,6 +398,9 @@ func (t *Trouble) Encode() []byte {
 	if t.WasDead {
 		dst[len(dst)-1] = trueAndMore
 	}
+	if t.WasPostponed {
+		dst[len(dst)-1] = wasPostponed
+	}
 	dst = appendBool(binary.AppendUvarint(binary.AppendUvarint(dst, t.Attempts), t.Wait), t.Suspect)
 	return binary.AppendUvarint(appendText(dst, t.Reason), uint64(t.At))
 }
@@ -374,9 +408,10 @@ func (t *Trouble) Encode() []byte {
 // DecodeTrouble decodes what [Trouble.Encode] returns.
 func DecodeTrouble(consumer string, id uint64, data []byte) (Trouble, error) {
 	r := reader{data: data}
-	lane, flag := r.byte(), r.atMost(trueAndMore)
+	lane, flag := r.byte(), r.atMost(wasPostponed)
 	f := Failing{
-		ID: id, Lane: lane, Aside: flag > 0, WasDead: flag == trueAndMore, Attempts: r.number(), Wait: r.number(), Suspect: r.bool(),
+		ID: id, Lane: lane, Aside: flag > 0, WasDead: flag >= trueAndMore, WasPostponed: flag == wasPostponed,
+		Attempts: r.number(), Wait: r.number(), Suspect: r.bool(),
 	}
 	t := Trouble{Consumer: consumer, Failing: f, Reason: r.text(maxReasonBytes), At: int64(r.number())}
 	return t, r.end()
@@ -591,7 +626,7 @@ func list[T any](r *reader, limit int, element func() T) (all []T) {
 func (r *reader) more() bool { return r.err == nil && len(r.data) > 0 }
 
 func (r *reader) redeliveries() []Redelivery {
-	return list(r, MaxRedeliveries, func() Redelivery { return Redelivery{r.number(), r.number()} })
+	return list(r, MaxWoken, func() Redelivery { return Redelivery{r.number(), r.number()} })
 }
 
 // end returns the first error, or an error if there is data left.

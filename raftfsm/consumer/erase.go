@@ -2,7 +2,7 @@ package consumer
 
 import "slices"
 
-// Erase makes all consumers forget that events have failed, together with the reasons, which may
+// Erase makes all consumers forget that events have failed or are postponed, together with the reasons, which may
 // quote them. ids is sorted. Claims stay as they are, so a worker that has one of the events can
 // still report.
 func (c *Change) Erase(ids []uint64) {
@@ -24,6 +24,9 @@ func (c *Change) Erase(ids []uint64) {
 			if isErased(f.ID) {
 				c.skip(c.edit(old.Name), f)
 			}
+		}
+		if old.HasShelf() && len(ids) > 0 {
+			c.unshelve(c.edit(old.Name), ids...)
 		}
 		if !old.Tracks {
 			c.eraseUntracked(old, ids)

@@ -19,7 +19,7 @@ const (
 	// wait.
 	MaxAside = 1000
 	// MaxRedeliveries is how many events a claim of dead letters, or of events that were set aside,
-	// can have.
+	// can have, see also [Consumer.MostRedeliveries].
 	MaxRedeliveries = 16
 	// MaxRedeliveryClaims is how many of these claims a consumer can have.
 	MaxRedeliveryClaims = 256
@@ -47,7 +47,12 @@ type Failing struct {
 	// WasDead means that the event is a dead letter that someone has retried. Like a dead letter, it's independent of
 	// the consumer's position. It implies Aside.
 	WasDead bool
+	// WasPostponed means that the event comes from the shelf instead. It implies WasDead.
+	WasPostponed bool
 }
+
+// IsOnlyDue reports whether the event has never failed, and is only here because its date has come.
+func (f *Failing) IsOnlyDue() bool { return f.WasPostponed && f.Attempts == 0 }
 
 // Redelivery is an event that a worker claims separately from its lane: a dead letter, or an event
 // that was set aside. Attempts is how often it has failed.
@@ -67,7 +72,18 @@ type Trouble struct {
 // SetsAside reports whether failing events leave their lane. They do if the consumer retries
 // without a limit and doesn't guarantee any order between events.
 func (c *Consumer) SetsAside() bool {
-	return c.Settings.MaxAttempts == oncelog.NoLimit && c.Settings.Key == defaultKey && len(c.Lanes) > 1
+	return c.Settings.MaxAttempts == oncelog.NoLimit && !c.KeepsOrder()
+}
+
+// KeepsOrder reports whether the consumer's user has chosen a key, or a single lane.
+func (c *Consumer) KeepsOrder() bool { return c.Settings.Key != defaultKey || len(c.Lanes) == 1 }
+
+// MostRedeliveries returns how many events a claim of separate events can have.
+func (c *Consumer) MostRedeliveries() int {
+	if c.HasShelf() {
+		return MaxWoken
+	}
+	return MaxRedeliveries
 }
 
 // retryPause returns the pause after a number of failed attempts, in ticks. It doubles each time,
@@ -111,6 +127,48 @@ func (c *Consumer) Aside() (n int) {
 		}
 	}
 	return n
+}
+
+// RoomAside returns how many more dead letters and postponed events can be set aside. There is room for all dead letters
+// next to the events that were set aside in the usual way.
+func (c *Consumer) RoomAside() int { return max(maxDeadLetters+MaxAside-c.Aside(), 0) }
+
+// CountFailing returns how many of the events in Failing aren't merely due.
+func (c *Consumer) CountFailing() (n int) {
+	for i := range c.Failing {
+		if !c.Failing[i].IsOnlyDue() {
+			n++
+		}
+	}
+	return n
+}
+
+// Unclaimed returns the positions of the set-aside events that a worker can get at a tick, sorted.
+func (c *Consumer) Unclaimed(tick uint64) (ids []uint64) {
+	if len(c.Failing) == 0 {
+		return nil
+	}
+	claimed := c.Redelivering(false, tick)
+	for _, f := range c.Failing {
+		if f.Aside && tick >= f.Wait && !claimed[f.ID] {
+			ids = append(ids, f.ID)
+		}
+	}
+	return ids
+}
+
+// Redelivering returns all events for which [Consumer.IsRedelivering] is true.
+func (c *Consumer) Redelivering(dead bool, tick uint64) map[uint64]bool {
+	claimed := make(map[uint64]bool)
+	for _, k := range c.Claims {
+		if k.Dead != dead || tick >= k.Until {
+			continue
+		}
+		for _, p := range k.Redeliveries {
+			claimed[p.ID] = true
+		}
+	}
+	return claimed
 }
 
 // IsRedelivering reports whether a claim of separate events includes this one. A claim whose lease
@@ -177,7 +235,7 @@ func (c *Change) bury(own *Consumer, id, attempts uint64, reason string) {
 }
 
 // failLane counts a failure of a lane's first unsettled event. The event then blocks its lane, is
-// set aside, or becomes a dead letter.
+// set aside, waits on the shelf, or becomes a dead letter.
 func (c *Change) failLane(own *Consumer, number int, s Step) {
 	lane := &own.Lanes[number]
 	if c.IsErased(s.Failed) { // a worker had the event at that time
@@ -194,6 +252,8 @@ func (c *Change) failLane(own *Consumer, number int, s Step) {
 	switch {
 	case !own.IsBlocked() && (s.GiveUp || lane.Fails >= uint64(own.Settings.MaxAttempts)):
 		c.bury(own, s.Failed, lane.Fails, s.Reason)
+	case own.SetsAside() && s.Until != 0:
+		c.shelveFailure(own, &s, lane.Fails)
 	case own.SetsAside() && (lane.Fails >= asideAfter || s.Aside) && own.Aside() < MaxAside:
 		f.Aside = true
 		f.Wait = c.Tick + pause
@@ -226,6 +286,11 @@ func (c *Change) failRedelivery(own *Consumer, p Redelivery, isDead bool, s Step
 		c.finishRedelivery(own, f.ID, false)
 		return
 	}
+	if s.Until != 0 {
+		c.shelveFailure(own, &s, f.Attempts)
+		c.finishRedelivery(own, f.ID, false)
+		return
+	}
 	f.Wait = c.Tick + own.retryPause(f.Attempts)
 	if s.HasPause {
 		f.Wait = c.Tick + s.Pause
@@ -250,8 +315,8 @@ func (c *Change) finishRedelivery(own *Consumer, id uint64, isDead bool) {
 }
 
 // redeliver grants a claim of separate events: events that were set aside or, with t.Dead, dead
-// letters.
-func (c *Change) redeliver(own *Consumer, t *Take) (granted []Redelivery) {
+// letters. The claim will have the given number.
+func (c *Change) redeliver(own *Consumer, t *Take, number uint64) (granted []Redelivery) {
 	for _, id := range t.Gone {
 		if f := own.FindFailing(id); f != nil && f.Aside && !own.IsBlocked() {
 			c.bury(own, id, f.Attempts, goneReason)
@@ -271,25 +336,64 @@ func (c *Change) redeliver(own *Consumer, t *Take) (granted []Redelivery) {
 	if len(t.Redeliveries) == 0 || claims >= MaxRedeliveryClaims || own.IsStopped() && !t.Dead {
 		return nil
 	}
-	for _, p := range t.Redeliveries {
-		if own.IsRedelivering(p.ID, t.Dead, c.Tick) {
+	claimed := own.Redelivering(t.Dead, c.Tick)
+	for i, p := range t.Redeliveries {
+		if claimed[p.ID] || !own.awaitsRedelivery(p.ID, t.Dead) {
 			continue
 		}
-		if t.Dead {
-			if _, found := slices.BinarySearch(own.Dead, p.ID); found {
-				granted = append(granted, p)
+		if !t.Dead {
+			f := own.FindFailing(p.ID)
+			if !f.Aside || c.Tick < f.Wait || f.Suspect && len(t.Redeliveries) > 1 {
+				continue
 			}
-		} else if f := own.FindFailing(p.ID); f != nil && f.Aside && c.Tick >= f.Wait &&
-			(!f.Suspect || len(t.Redeliveries) == 1) {
-			granted = append(granted, Redelivery{f.ID, f.Attempts})
+			p.Attempts = f.Attempts
 		}
+		if len(t.Held) > 0 && !c.hold(own, t.Held[i], number) {
+			if t.Dead {
+				break // Its worker would pass over this letter if it got a later one.
+			}
+			continue
+		}
+		granted = append(granted, p)
 	}
 	own.Tracks = own.Tracks || len(granted) > 0 // otherwise the store would lose the redeliveries
 	return granted
 }
 
+// awaitsRedelivery reports whether an event is still a dead letter, or still failing.
+func (c *Consumer) awaitsRedelivery(id uint64, isDead bool) bool {
+	if !isDead {
+		return c.FindFailing(id) != nil
+	}
+	_, found := slices.BinarySearch(c.Dead, id)
+	return found
+}
+
+// hold gives a lane to a claim of separate events, and reports whether the lane was free.
+func (c *Change) hold(own *Consumer, number uint8, claim uint64) bool {
+	if int(number) >= len(own.Lanes) {
+		return false
+	}
+	lane := &own.Lanes[number]
+	c.expireHolder(own, lane)
+	if lane.Claim != 0 {
+		return false
+	}
+	lane.Claim = claim
+	return true
+}
+
 // ackRedeliveries does the work of [Change.Ack] for a claim of separate events.
 func (c *Change) ackRedeliveries(own *Consumer, claim *Claim, a *Ack) {
+	for _, p := range a.Postponed {
+		isInClaim := slices.ContainsFunc(claim.Redeliveries, func(e Redelivery) bool { return e.ID == p.ID })
+		// Someone may have dropped the event while it ran.
+		if !isInClaim || !own.awaitsRedelivery(p.ID, claim.Dead) {
+			continue
+		}
+		c.finishRedelivery(own, p.ID, claim.Dead)
+		c.postpone(own, p)
+	}
 	left := slices.DeleteFunc(slices.Clone(claim.Redeliveries), func(p Redelivery) bool {
 		for _, s := range a.Steps {
 			if s.Failed == p.ID {
@@ -297,7 +401,10 @@ func (c *Change) ackRedeliveries(own *Consumer, claim *Claim, a *Ack) {
 				return true
 			}
 			if s.Done == p.ID {
-				c.finishRedelivery(own, p.ID, claim.Dead)
+				// A refused postponement has just made the event a dead letter.
+				if !slices.ContainsFunc(a.Postponed, func(e Postponement) bool { return e.ID == p.ID }) {
+					c.finishRedelivery(own, p.ID, claim.Dead)
+				}
 				return true
 			}
 		}
@@ -337,11 +444,12 @@ func (c *Change) Retry(r *Retry) (retried uint64, _ error) {
 	if own == nil {
 		return 0, ErrUnknown
 	}
-	// There is room for all dead letters next to the events that were set aside in the usual way.
-	most := uint64(max(maxDeadLetters+MaxAside-own.Aside(), 0))
+	most := uint64(own.RoomAside())
 	var left []uint64
+	named := slices.Sorted(slices.Values(r.IDs))
 	for _, id := range own.Dead {
-		isWanted := len(r.IDs) == 0 || slices.Contains(r.IDs, id)
+		_, isNamed := slices.BinarySearch(named, id)
+		isWanted := len(named) == 0 || isNamed
 		// A worker for dead letters may have the event. After a seek, its lane may be retrying it.
 		isRunning := own.IsRedelivering(id, true, c.Tick) || own.FindFailing(id) != nil
 		if !isWanted || isRunning || retried == most {

@@ -23,6 +23,9 @@ const (
 	kindRow       = 'r'
 	kindMonth     = 's'
 	kindTopic     = layout.KindTopic
+	kindDue       = 'u'
+	kindReason    = 'v'
+	kindPostponed = 'w'
 )
 
 // In a metadata key, one of these bytes follows kindMeta.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/oncelog/oncelog/raftfsm/store/internal/reclaim"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -22,7 +24,8 @@ func (s *Store) newReclaimer(gen *generation, swept uint64) *reclaim.Reclaimer {
 		Flush:        func() error { return s.flushAll(gen) },
 		FlushCommits: func() error { return s.flushMemTables(gen) },
 
-		Metadata: prefixRange(kindMeta, []byte{metaNamed}), RowRanges: groupRanges,
+		Metadata:  []pebble.KeyRange{prefixRange(kindMeta, []byte{metaNamed}), prefixRange(kindReason, nil)},
+		RowRanges: groupRanges,
 		StepBytes: s.opts.rewriteBytes, DiskReserve: s.opts.DiskReserve,
 		MemTableBytes: s.opts.MemTableBytes, Sublevels: s.opts.sizes.sublevels,
 	}, swept)

@@ -109,6 +109,7 @@ type audit struct {
 	times   []layout.Instant
 	spans   []layout.Span
 	meters  meterAudit
+	shelves shelfAudit
 	eras    eraAudit
 	indexes *indexAudit
 	// anchorIter moves through the anchors while the audit reads the blocks.
@@ -212,6 +213,8 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 		return err
 	case kindRow, kindAllowance, kindSpan, kindMonth:
 		return a.meters.addRow(key, value)
+	case kindDue, kindReason, kindPostponed:
+		return a.addShelfEntry(key, value)
 	case kindHold, kindHeld:
 		a.meters.holds += hashEntry(key, value)
 		return nil
@@ -397,6 +400,9 @@ func (a *audit) compare() error {
 	if a.chain != applied.chain {
 		return fmt.Errorf("%w: events %d to %d do not have the digest of the applied state",
 			oncelog.ErrCorrupt, a.sound+1, a.last)
+	}
+	if err := a.shelves.compare(); err != nil {
+		return err
 	}
 	if err := a.meters.compare(a.sum); err != nil || !a.all {
 		return err

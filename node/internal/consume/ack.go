@@ -18,9 +18,6 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// longPause is the longest pause, in milliseconds, that a lane waits for if it needn't keep an order.
-const longPause = 60_000
-
 // Ack records a worker's progress with its claim.
 func (k *Keeper) Ack(ctx context.Context, name string, a wire.Ack) (wire.Acked, error) {
 	if err := a.Validate(); err != nil {
@@ -85,6 +82,9 @@ type progress struct {
 	left int
 	// hasGap is set if retention may have removed an unfinished event, see [Keeper.hasLostOpenEvents].
 	hasGap bool
+	// settled has the events that the ack reports as done or postponed for the first time, each with its failed attempts. It
+	// may be nil if the ack postpones nothing.
+	settled map[uint64]uint64
 }
 
 // progress translates a worker's ack. pointer is the JSON pointer to the ack in the request.
@@ -98,7 +98,7 @@ func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *wire.Ack
 		}
 		return progress{}, oncelog.ErrClaimLost
 	}
-	if len(a.Failed) == 0 && a.Through >= claim.Through {
+	if len(a.Failed)+len(a.Postponed) == 0 && a.Through >= claim.Through {
 		// This is the usual case, and it doesn't need to read the log.
 		all := newAck(c, a)
 		all.All = true
@@ -107,6 +107,23 @@ func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *wire.Ack
 	if faults := checkIDs(a, claim.Through, pointer); len(faults) > 0 {
 		return progress{}, &oncelog.ValidationError{Fields: faults, What: "acknowledgment"}
 	}
+	p, err := k.progressOfClaim(ctx, c, claim, withPostponedAsDone(a), pointer)
+	if err != nil {
+		return p, err
+	}
+	p.ack.Sum = sumOf(a)
+	if !claim.Dead {
+		k.shelveLongPauses(ctx, c, p.ack.Steps)
+	}
+	if len(a.Postponed) > 0 {
+		p.ack.Postponed, err = k.postponements(ctx, a, p.settled)
+	}
+	return p, err
+}
+
+func (k *Keeper) progressOfClaim(
+	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack, pointer string,
+) (progress, error) {
 	if len(claim.Redeliveries) > 0 {
 		return k.progressOfRedeliveries(c, claim, a), nil
 	}
@@ -132,6 +149,11 @@ func (k *Keeper) progressOfLanes(
 	sameEvents := len(gone) == 0 && claim.Selection == consumer.SelectionOf(&c.Settings)
 	sure := sureUntil(a, gone, k.Store.Erased(), claim.Through)
 	p := progress{ack: newAck(c, a)}
+	if len(a.Postponed) > 0 {
+		p.settled = make(map[uint64]uint64)
+		// If retention has removed an event while it ran, it must still become a dead letter at its date.
+		p.settle(slices.Collect(maps.Keys(gone)), 0)
+	}
 	if sure < claim.Through {
 		p.ack.Release = true // the events after sure are redelivered
 	}
@@ -158,7 +180,9 @@ func (k *Keeper) progressOfLanes(
 			// If the lane stayed before finished events that are gone, those would look like a gap.
 			step.Done = max(step.Done, min(sure, a.Through, ids[len(ids)-open]-1))
 		}
-		step.Aside = !step.GiveUp && step.Pause > longPause && c.SetsAside()
+		if p.settled != nil {
+			p.settle(ids[:len(ids)-open], c.Lanes[lane].Fails)
+		}
 		// Seen lets the state machine reject the step if the lane has moved in the meantime.
 		step.Lane = uint8(lane)
 		step.Seen = c.Lanes[lane].Done
@@ -173,6 +197,14 @@ func (k *Keeper) progressOfLanes(
 		p.left = max(p.left, 1) // Nobody can count the removed events, but with 0, the claim would seem to have ended.
 	}
 	return p, nil
+}
+
+// settle adds events of one lane to settled. Only the first one can have failed before.
+func (p *progress) settle(ids []uint64, attempts uint64) {
+	for _, id := range ids {
+		p.settled[id] = attempts
+		attempts = 0
+	}
 }
 
 // hasLostOpenEvents reports whether retention has removed events after a.Through, which the worker hasn't
@@ -198,6 +230,11 @@ func checkIDs(a *wire.Ack, through uint64, pointer string) (faults []oncelog.Fie
 	for i, f := range a.Failed {
 		if f.ID > through {
 			outside(fmt.Sprintf("%s/failed/%d/id", pointer, i))
+		}
+	}
+	for i, p := range a.Postponed {
+		if p.ID > through {
+			outside(fmt.Sprintf("%s/postponed/%d/id", pointer, i))
 		}
 	}
 	return faults
@@ -311,6 +348,9 @@ func sumOf(a *wire.Ack) uint64 {
 		if f.Retry != nil {
 			data = binary.BigEndian.AppendUint64(data, uint64(*f.Retry))
 		}
+	}
+	for _, p := range a.Postponed {
+		data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(data, p.ID), millisOf(p.Until))
 	}
 	return xxhash.Sum64(data)
 }

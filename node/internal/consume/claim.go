@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -55,6 +56,12 @@ func (k *Keeper) Claim(ctx context.Context, name string, r wire.ClaimRequest) (w
 	waiting, cancel := context.WithTimeout(ctx, r.Wait)
 	defer cancel()
 	got, err := k.attempt(ctx, d, r.Ack, true)
+	// An empty response would tell the worker that there are no more dead letters.
+	for err == nil && got.Claim == 0 && got.Alone == nil && got.seen.isHeldUp {
+		if err = k.awaitLane(ctx, got.seen.consumer); err == nil {
+			got, err = k.attempt(ctx, d, got.unsent, false)
+		}
+	}
 	if err != nil || got.Claim > 0 {
 		return got.Claimed, err
 	}
@@ -125,14 +132,27 @@ type observation struct {
 	// of the lanes. Both are zero if the offer didn't consider the lanes.
 	last uint64
 	free bool
-	// untilDue is how long to wait for the consumer's next event if it can't be delivered yet, or else 0.
-	untilDue time.Duration
+	// next is the consumer's next event if it can't be delivered yet, or else nil.
+	next *oncelog.Record
+	// isHeldUp means that the next dead letter waits for its lane.
+	isHeldUp bool
 }
 
 // attempt processes an ack, which may be nil, and claims the events that are available now. It
 // writes to the log only if necessary. advance allows an entry that only passes over events.
 func (k *Keeper) attempt(ctx context.Context, d demand, ack *wire.Ack, advance bool) (outcome, error) {
 	got := outcome{unsent: ack}
+	if k.AwaitAdvance != nil {
+		if err := k.ackBeforeAdvance(ctx, d.name, ack); err != nil {
+			return got, err
+		}
+		got.unsent = nil
+	}
+	if !d.dead {
+		if err := k.wake(ctx, d.name); err != nil {
+			return got, err
+		}
+	}
 	for {
 		o, err := k.offer(ctx, d, got.unsent)
 		if err != nil {
@@ -204,6 +224,31 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *wire.Ack, advance b
 		// Other workers were faster, or there is more to read. The next round continues from the
 		// new state.
 	}
+}
+
+// ackBeforeAdvance waits while a test clock advances, because each step would end the lease of a new claim. The worker's
+// last claim ends first, for the same reason. The ack may be nil.
+func (k *Keeper) ackBeforeAdvance(ctx context.Context, name string, ack *wire.Ack) error {
+	if ack != nil {
+		ending := *ack
+		ending.Release = true
+		if _, err := k.ack(ctx, name, ending); err != nil {
+			return err
+		}
+	}
+	k.AwaitAdvance(ctx)
+	return nil
+}
+
+// awaitLane waits until a lane of a consumer may have become free.
+func (k *Keeper) awaitLane(ctx context.Context, c *consumer.Consumer) error {
+	leased, cancel := context.WithTimeout(ctx, k.untilFree(c))
+	defer cancel()
+	_ = k.awaitChange(leased, c.Name, c, 0) // At the end of a lease, another attempt is worthwhile too.
+	if ctx.Err() != nil || k.life.Err() != nil {
+		return fmt.Errorf("%w: the next dead letter waits for a worker that has other events with its key", oncelog.ErrUnavailable)
+	}
+	return nil
 }
 
 // mustAdvance reports whether idle lanes must move past events that their workers never get. That
@@ -348,7 +393,22 @@ func (o *offer) hasErased(erased store.ErasedSet) bool {
 // wasAbandoned reports whether an event was part of the abandoned claim. The state machine doesn't
 // make such events suspect.
 func (o *offer) wasAbandoned(e *oncelog.Delivery) bool {
-	return o.abandoned != nil && e.ID <= o.abandoned.Through && o.seen.consumer.Lanes[e.Lane].Claim == o.abandoned.Number
+	switch {
+	case o.abandoned == nil:
+		return false
+	case o.redeliveries != nil:
+		return slices.ContainsFunc(o.abandoned.Redeliveries, func(p consumer.Redelivery) bool { return p.ID == e.ID })
+	}
+	return e.ID <= o.abandoned.LanesThrough() && o.seen.consumer.Lanes[e.Lane].Claim == o.abandoned.Number
+}
+
+// mayHaveStarted reports whether a consumer's state shows that a worker may already have started an event of an offer.
+func (o *offer) mayHaveStarted(c *consumer.Consumer, e *oncelog.Delivery) bool {
+	if o.redeliveries == nil {
+		return e.ID <= c.Lanes[e.Lane].Suspect
+	}
+	f := c.FindFailing(e.ID)
+	return f == nil || !f.IsOnlyDue() || f.Suspect
 }
 
 // take returns what the offer requests, and whether that justifies an entry in the log.
@@ -389,7 +449,7 @@ func (k *Keeper) offerLanes(
 			// For now, the log ends here. If the later events counted as unread, the worker would never wait. The lanes
 			// still move up to here, so retention can remove the events that they pass over.
 			through, last = e.ID-1, e.ID-1
-			o.seen.untilDue = schedule.untilDue(&e.Record)
+			o.seen.next = &oncelog.Record{ID: e.ID, ProcessedAt: e.ProcessedAt}
 			return false
 		}
 		own := sizeOf(&e.Record)
@@ -457,7 +517,7 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 			e.Attempt = int(lane.Fails) + 1
 		}
 		// After a restore, the log has forgotten which of its predecessor's events were claimed.
-		e.Redelivered = o.redeliveries != nil || e.ID <= c.Lanes[e.Lane].Suspect || e.ID <= got.Last || o.wasAbandoned(&e)
+		e.Redelivered = o.mayHaveStarted(c, &e) || e.ID <= got.Last || o.wasAbandoned(&e)
 		e.Claim = number
 		e.Log = got.Log
 		e.Last = got.Last

@@ -44,18 +44,24 @@ type Keeper struct {
 	Await func(ctx context.Context, q oncelog.Query, after uint64) (uint64, error)
 	Self  uuid.UUID
 	// Earliest returns a time that most clocks have reached, or the zero time. LastAged returns the last event that has
-	// reached an age by the log's own time. Only a consumer with a delay needs them.
+	// reached an age by the log's own time. Only a consumer with a delay or a shelf needs them.
 	Earliest func() time.Time
 	LastAged func(age time.Duration) uint64
 	// Clock measures the age of events. It's optional, and defaults to time.Now.
 	Clock func() time.Time
 	// TestTick is optional. It returns the log's own time if that follows a test clock.
 	TestTick func() uint64
+	// AwaitAdvance is optional. It waits while a test clock advances.
+	AwaitAdvance func(context.Context)
+	// CheckKind returns an error unless all nodes know a kind of command.
+	CheckKind func(context.Context, raftfsm.Kind) error
 
 	// readTime is maxReadTime, except in tests.
 	readTime time.Duration
 	// measuring runs measureAll and measureOvertaken.
 	measuring singleflight.Group
+	// waking has the name of each consumer whose events a request is waking.
+	waking sync.Map
 	// background has the goroutines of inBackground.
 	background sync.WaitGroup
 	// mu guards the fields below.
@@ -66,6 +72,8 @@ type Keeper struct {
 	asked map[string]time.Time
 	// windows contains the events that the workers of a consumer read together.
 	windows map[string]*window
+	// knownLanes has an element for each consumer that keeps an order, and has had individual events.
+	knownLanes map[string]*knownLanes
 	// tick is the state machine's last tick, and seen is when this node saw it.
 	tick uint64
 	seen time.Time
@@ -84,6 +92,7 @@ func (k *Keeper) Start() {
 	k.lags = make(map[string]*measured)
 	k.asked = make(map[string]time.Time)
 	k.windows = make(map[string]*window)
+	k.knownLanes = make(map[string]*knownLanes)
 	k.life, k.end = context.WithCancel(context.Background())
 	k.changed(nil)
 	k.FSM.OnConsumers(k.changed)
@@ -129,6 +138,7 @@ func (k *Keeper) changed(names []string) {
 		}
 		if state.Find(name) == nil {
 			delete(k.lags, name)
+			delete(k.knownLanes, name)
 		}
 	}
 }
@@ -388,7 +398,7 @@ func queryOf(s *oncelog.ConsumerSettings, after uint64) oncelog.Query {
 	return q
 }
 
-// RemoveConsumer removes a consumer with its claims and dead letters.
+// RemoveConsumer removes a consumer with its claims, its dead letters and its postponed events.
 func (k *Keeper) RemoveConsumer(ctx context.Context, name string) error {
 	// The log doesn't accept names that are invalid for a consumer.
 	if _, _, err := k.find(ctx, name, false); err != nil {

@@ -37,13 +37,17 @@ func (s schedule) isDue(r *oncelog.Record) bool {
 	return s.delay == 0 || r.ID <= s.aged || !s.dueAt(r).After(s.now)
 }
 
-// untilDue returns how long a worker should wait for an event that it can't have yet. The result is positive.
-func (s schedule) untilDue(r *oncelog.Record) time.Duration {
-	if s.isDue(r) {
-		return oncelog.MaxClaimWait // The consumer is paused, and a change wakes its workers.
+// untilDue returns the time until the first event is due that a waiting worker couldn't have, or [oncelog.MaxClaimWait].
+func (k *Keeper) untilDue(at *observation) time.Duration {
+	left := k.untilWake(at.consumer)
+	if at.next == nil || at.consumer.IsPaused() { // A change wakes the workers of a paused consumer.
+		return left
 	}
-	// Rounding up joins the events of a steady stream into fewer claims.
-	return min(s.dueAt(r).Sub(s.now), lookAgainAfter).Truncate(timerMargin) + timerMargin
+	s := k.scheduleOf(at.consumer)
+	if s.isDue(at.next) {
+		return 0
+	}
+	return min(left, s.dueAt(at.next).Sub(s.now))
 }
 
 // checkDelay returns an error unless a consumer can get new settings. existing is nil for a new consumer.

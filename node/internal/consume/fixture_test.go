@@ -51,6 +51,8 @@ func newKeeper(t *testing.T) *lonely {
 		AnswersFunc: func() map[uuid.UUID]membership.Answer { return make(map[uuid.UUID]membership.Answer) },
 	}
 	l.Keeper = &Keeper{Cluster: &l.fake, FSM: fsm, Store: s, Self: own}
+	l.Earliest = time.Now
+	l.CheckKind = func(context.Context, raftfsm.Kind) error { return nil }
 	l.Start()
 	l.readTime = time.Minute // the machine may be busy
 	t.Cleanup(l.Stop)

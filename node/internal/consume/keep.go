@@ -107,8 +107,8 @@ func (k *Keeper) planReplacement(
 	}
 	after := change.Find(c.Name)
 	claim := after.Claim(a.Claim)
-	// The state machine would end the claim without granting another one.
-	if claim == nil || after.IsBlocked() || claim.Selection != consumer.SelectionOf(&after.Settings) {
+	// The state machine would end the claim without granting another one, or with other events.
+	if claim == nil || len(claim.Redeliveries) > 0 || after.IsBlocked() || claim.Selection != consumer.SelectionOf(&after.Settings) {
 		return nil, nil
 	}
 	take := consumer.Take{Name: c.Name, Member: a.Member, Selection: claim.Selection, Through: claim.Through}

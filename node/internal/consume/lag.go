@@ -71,7 +71,8 @@ func (k *Keeper) Consumer(ctx context.Context, name string) (oncelog.Consumer, e
 		}
 		shown.Claims = append(shown.Claims, own)
 	}
-	return shown, k.describe(ctx, &shown, c, m.waiting)
+	shown.Failures, err = k.describe(ctx, c, m.waiting)
+	return shown, err
 }
 
 // Consumers returns all consumers without their claims.
@@ -172,8 +173,8 @@ func (k *Keeper) measureAll() (none any, err error) {
 func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	shown := oncelog.Consumer{
 		Name: c.Name, ConsumerSettings: c.Settings, Done: m.done,
-		Lag: min(m.lag+uint64(c.Aside()), oncelog.MaxLag), Oldest: m.oldest,
-		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name),
+		Lag:  min(m.lag+uint64(c.Aside()), oncelog.MaxLag),
+		Dead: len(c.Dead), Failing: c.CountFailing(), Asked: k.askedAt(c.Name),
 		Selection: selectionText(&c.Settings), Origin: k.origin(),
 		NextDue: m.nextDue, PausedAt: timeOf(c.PausedAt), LastDone: timeOf(c.LastDone), LagIsPartial: m.isPartial,
 	}
@@ -181,14 +182,13 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	if i := slices.IndexFunc(c.Failing, func(f consumer.Failing) bool { return f.Aside && !f.WasDead }); i >= 0 {
 		shown.Done = min(shown.Done, c.Failing[i].ID-1)
 	}
-	if !m.aside.IsZero() && (m.oldest.IsZero() || m.aside.Before(m.oldest)) {
-		shown.Oldest = m.aside
-	}
+	shown.Oldest = earlierOf(m.oldest, m.aside)
+	k.showShelf(&shown, c)
 	// The measurement may be older than c, so it counts only for events that still fail.
 	for _, f := range c.Failing {
 		shown.Waiting += m.waiting[f.ID]
 	}
-	if !c.IsPaused() && m.worst.isStuck(k.Clock()) && c.FindFailing(m.worst.id) != nil {
+	if !c.IsPaused() && m.worst.isStuck(k.Clock()) && (m.worst.isShelved || c.FindFailing(m.worst.id) != nil) {
 		shown.Stuck = m.worst.id
 	}
 	if m.isOvertaken {
@@ -244,14 +244,8 @@ func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, 
 			return measured{}, err
 		}
 		known = &measured{consumer: c, erased: erased, reached: last, worst: worst, isOvertaken: isOvertaken}
-		if f := c.FirstAside(); f != nil {
-			r, found, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
-			if err != nil {
-				return *known, err
-			}
-			if found {
-				known.aside = r.ProcessedAt.Add(c.Settings.Delay)
-			}
+		if known.aside, err = k.firstAsideSince(ctx, c); err != nil {
+			return *known, err
 		}
 		for _, lane := range c.Lanes {
 			known.reached = min(known.reached, lane.Done)
@@ -266,6 +260,23 @@ func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, 
 	defer k.mu.Unlock()
 	k.lags[c.Name] = &m
 	return m, nil
+}
+
+// firstAsideSince returns since when the first of a consumer's set-aside events has been due, or the zero time.
+func (k *Keeper) firstAsideSince(ctx context.Context, c *consumer.Consumer) (time.Time, error) {
+	f := c.FirstAside()
+	if f == nil {
+		return time.Time{}, nil
+	}
+	if f.WasPostponed { // It may have been stored months ago.
+		trouble, _, err := k.FSM.Failing(c.Name, f.ID)
+		return timeOf(trouble.At), err
+	}
+	r, found, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
+	if !found {
+		return time.Time{}, err
+	}
+	return r.ProcessedAt.Add(c.Settings.Delay), nil
 }
 
 // count adds the events after those that m has counted.

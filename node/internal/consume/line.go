@@ -99,16 +99,17 @@ func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation,
 	defer cancel()
 	arrived := make(chan error, 1)
 	pause := k.untilFree(at.consumer)
-	if at.untilDue > 0 {
-		pause = min(pause, at.untilDue) // A new event would be due even later.
-	} else if at.free {
+	// If the next event isn't due, a new one would be due even later, and the lanes can't move past it.
+	if at.next == nil && at.free {
 		go func() { arrived <- k.awaitEvent(ctx, &at.consumer.Settings, at.last) }()
 	}
-	if passesOver(&at.consumer.Settings) {
+	if at.next == nil && passesOver(&at.consumer.Settings) {
 		pause = min(pause, time.Until(advanceAt))
 	}
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
+	due := time.NewTimer(pauseFor(k.untilDue(&at)))
+	defer due.Stop()
 	for {
 		if state := k.FSM.Consumers(); state.Find(name) != at.consumer {
 			return true, nil
@@ -119,6 +120,12 @@ func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation,
 			return true, nil
 		case <-timer.C:
 			return true, nil
+		case <-due.C:
+			left := k.untilDue(&at)
+			if left <= 0 {
+				return true, nil
+			}
+			due.Reset(pauseFor(left))
 		case err := <-arrived:
 			if ctx.Err() != nil {
 				return false, nil
@@ -130,6 +137,15 @@ func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation,
 			return false, nil
 		}
 	}
+}
+
+// pauseFor returns when to look at the clocks again, if an event is due after some time.
+func pauseFor(left time.Duration) time.Duration {
+	if left >= oncelog.MaxClaimWait {
+		return left // The worker's next request looks again.
+	}
+	// Rounding up joins the events of a steady stream into fewer claims.
+	return min(max(left, 0), lookAgainAfter).Truncate(timerMargin) + timerMargin
 }
 
 // awaitEvent waits until a consumer has an event after a position, or ctx ends. Await alone would

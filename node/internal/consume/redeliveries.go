@@ -2,11 +2,12 @@ package consume
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -22,96 +23,113 @@ func laneOf(id uint64) int { return oncelog.MaxLanes + int(id%(1<<30)) }
 // offerRedeliveries offers individual events: events that were set aside and whose pause has ended,
 // or dead letters if the request asks for them.
 func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d demand) (o offer, err error) {
-	o.redeliveries = &consumer.Take{
-		Name: c.Name, Member: d.member, Selection: consumer.SelectionOf(&c.Settings), Dead: d.dead,
+	take := &consumer.Take{Name: c.Name, Member: d.member, Selection: consumer.SelectionOf(&c.Settings), Dead: d.dead}
+	o.redeliveries = take
+	others := c.RedeliveryClaims(d.member, k.now())
+	if c.IsStopped() && !d.dead || others >= consumer.MaxRedeliveryClaims {
+		return o, nil // the state machine wouldn't grant a claim
 	}
-	if c.IsStopped() && !d.dead {
+	most, selected := min(d.limit, c.MostRedeliveries()), &c.Settings
+	var ids []uint64
+	if d.dead {
+		ids = k.deadAfter(c, d.after)
+		selected = new(oncelog.ConsumerSettings) // The consumer may have had other topics.
+	} else {
+		ids = k.due(c)
+	}
+	if len(ids) == 0 {
 		return o, nil
 	}
-	if c.RedeliveryClaims(d.member, k.now()) >= consumer.MaxRedeliveryClaims {
-		return o, nil // the state machine wouldn't grant another claim
-	}
-	candidates, selected := k.due(c), &c.Settings
-	if d.dead {
-		// The consumer may have had other topics.
-		candidates = k.deadAfter(c, d.after)
-		selected = new(oncelog.ConsumerSettings)
+	turns := k.turnsOf(c, d.member)
+	switch {
+	case d.dead: // Their worker passes over any letter before the last one that it gets.
+	case turns != nil:
+		ids = turns.narrow(ids)
+	case others > 0:
+		ids = randomRun(ids, most)
 	}
 	size := 0
-	for _, next := range candidates {
-		if len(o.events) == min(d.limit, consumer.MaxRedeliveries) || size > maxClaimBytes {
-			break
+	err = k.visitEvents(ctx, selected, ids, func(i int, r *oncelog.Record) (more bool) {
+		switch {
+		case r == nil && d.dead:
+		case r == nil:
+			take.Gone = append(take.Gone, ids[i])
+		case turns != nil && !turns.take(r):
+			o.seen.isHeldUp = d.dead
+			return !d.dead
+		default:
+			o.events = append(o.events, oncelog.Delivery{Record: *r, Lane: laneOf(r.ID)})
+			size += sizeOf(r)
 		}
-		record, found, err := k.event(ctx, selected, next.ID)
-		if err != nil {
-			return o, err
-		}
-		if !found {
-			if !d.dead && len(o.redeliveries.Gone) < consumer.MaxRedeliveries {
-				o.redeliveries.Gone = append(o.redeliveries.Gone, next.ID)
-			}
-			continue
-		}
-		attempts := next.Attempts
-		if d.dead {
-			letter, _, err := k.FSM.DeadLetter(c.Name, next.ID)
-			if err != nil {
-				return o, err
-			}
-			attempts = letter.Attempts
-		}
-		again := consumer.Redelivery{ID: next.ID, Attempts: attempts}
-		o.redeliveries.Redeliveries = append(o.redeliveries.Redeliveries, again)
-		o.redeliveries.Through = next.ID
-		o.events = append(o.events, oncelog.Delivery{Record: record, Lane: laneOf(next.ID), Attempt: int(attempts) + 1})
-		size += sizeOf(&record)
+		return len(o.events) < most && len(take.Gone) < c.MostRedeliveries() && size <= maxClaimBytes
+	})
+	if err != nil || len(o.events) == 0 {
+		return o, err
 	}
-	return o, nil
+	if turns != nil && k.CheckKind(ctx, raftfsm.KindPostponed) == nil {
+		take.Held = turns.taken
+	}
+	return o, k.addRedeliveries(c, &o)
+}
+
+// addRedeliveries adds an offer's events to its operation, and tells the worker about their earlier attempts.
+func (k *Keeper) addRedeliveries(c *consumer.Consumer, o *offer) error {
+	take := o.redeliveries
+	for i := range o.events {
+		e := &o.events[i]
+		again := consumer.Redelivery{ID: e.ID}
+		if take.Dead {
+			letter, _, err := k.FSM.DeadLetter(c.Name, e.ID)
+			if err != nil {
+				return err
+			}
+			again.Attempts = letter.Attempts
+		} else {
+			again.Attempts = c.FindFailing(e.ID).Attempts
+		}
+		e.Attempt = int(again.Attempts) + 1
+		take.Redeliveries = append(take.Redeliveries, again)
+		take.Through = e.ID
+	}
+	return nil
 }
 
 // due returns a consumer's set-aside events that can be retried now. An event that may have crashed
 // its worker is returned alone.
-func (k *Keeper) due(c *consumer.Consumer) (due []consumer.Failing) {
-	now := k.now()
+func (k *Keeper) due(c *consumer.Consumer) []uint64 {
+	ids := c.Unclaimed(k.now())
 	for _, f := range c.Failing {
-		if !f.Aside || now < f.Wait || c.IsRedelivering(f.ID, false, now) {
+		if !f.Suspect {
 			continue
 		}
-		if f.Suspect {
-			return []consumer.Failing{f}
+		if _, isDue := slices.BinarySearch(ids, f.ID); isDue {
+			return []uint64{f.ID}
 		}
-		due = append(due, f)
 	}
-	return due
+	return ids
+}
+
+// randomRun returns up to n neighbors among the ids, in order, so that workers that ask at the same time choose different
+// events. A run can wrap around, or the first events would hardly ever be chosen.
+func randomRun(ids []uint64, n int) []uint64 {
+	if len(ids) <= n {
+		return ids
+	}
+	start := rand.IntN(len(ids))
+	wrapped := max(start+n-len(ids), 0)
+	return slices.Concat(ids[:wrapped], ids[start:start+n-wrapped])
 }
 
 // deadAfter returns a consumer's dead letters after a position, except those that a worker
 // currently has.
-func (k *Keeper) deadAfter(c *consumer.Consumer, after uint64) (dead []consumer.Failing) {
-	now := k.now()
-	for _, id := range c.Dead {
-		if id > after && !c.IsRedelivering(id, true, now) {
-			dead = append(dead, consumer.Failing{ID: id})
-		}
-	}
-	return dead
-}
-
-// event returns one event, unless retention has removed it or the settings don't select it.
-func (k *Keeper) event(
-	ctx context.Context, s *oncelog.ConsumerSettings, id uint64,
-) (r oncelog.Record, found bool, err error) {
-	q := queryOf(s, id-1)
-	q.Before = id + 1
-	for r, err := range k.Store.Events(ctx, q) {
-		return r, err == nil, err
-	}
-	return r, false, nil
+func (k *Keeper) deadAfter(c *consumer.Consumer, after uint64) []uint64 {
+	claimed := c.Redelivering(true, k.now())
+	return slices.DeleteFunc(slices.Clone(c.Dead), func(id uint64) bool { return id <= after || claimed[id] })
 }
 
 // progressOfRedeliveries does the work of [Keeper.progress] for a claim of individual events.
 func (k *Keeper) progressOfRedeliveries(c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack) progress {
-	p := progress{ack: newAck(c, a)}
+	p := progress{ack: newAck(c, a), settled: make(map[uint64]uint64)}
 	for _, e := range claim.Redeliveries {
 		i := slices.IndexFunc(a.Failed, func(f wire.Failure) bool { return f.ID == e.ID })
 		switch {
@@ -123,36 +141,10 @@ func (k *Keeper) progressOfRedeliveries(c *consumer.Consumer, claim *consumer.Cl
 			p.ack.Steps = append(p.ack.Steps, step)
 		case e.ID <= a.Through || slices.Contains(a.Events, e.ID):
 			p.ack.Steps = append(p.ack.Steps, consumer.Step{Done: e.ID})
+			p.settled[e.ID] = e.Attempts
 		default:
 			p.left++
 		}
 	}
 	return p
-}
-
-// describe adds the events that keep failing to a consumer.
-func (k *Keeper) describe(
-	ctx context.Context, shown *oncelog.Consumer, c *consumer.Consumer, waiting map[uint64]uint64,
-) error {
-	now := k.now()
-	for _, f := range c.Failing[:min(len(c.Failing), oncelog.MaxFailures)] {
-		known, _, err := k.FSM.Failing(c.Name, f.ID)
-		if err != nil {
-			return err
-		}
-		record, _, err := k.event(ctx, new(oncelog.ConsumerSettings), f.ID)
-		if err != nil {
-			return err
-		}
-		wait := f.Wait
-		if !f.Aside {
-			wait = c.Lanes[f.Lane].Wait
-		}
-		shown.Failures = append(shown.Failures, oncelog.FailingEvent{
-			ID: f.ID, Topic: record.Topic, EventID: record.EventID, Attempts: int(f.Attempts), Waiting: waiting[f.ID],
-			Reason: known.Reason, FailedAt: time.Unix(0, known.At).UTC(),
-			Left: time.Duration(max(wait, now)-now) * time.Millisecond,
-		})
-	}
-	return nil
 }

@@ -41,7 +41,7 @@ func holdersOf(c *consumer.Consumer, except string, now uint64) map[string]int {
 	}
 	holders := make(map[string]int)
 	for _, claim := range c.Claims {
-		// A claim of dead letters has no lanes, and the lanes of an expired claim are free.
+		// A worker for dead letters needs no share, and the lanes of an expired claim are free.
 		if claim.Member != except && now < claim.Until && !claim.Dead {
 			holders[wire.WorkerOf(claim.Member)] += lanes[claim.Number]
 		}

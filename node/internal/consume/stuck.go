@@ -21,6 +21,8 @@ const (
 // failure is the event of a consumer that has failed most often.
 type failure struct {
 	id, attempts uint64
+	// isShelved means that the event waits on its consumer's shelf.
+	isShelved bool
 	// storedAt is when the log stored the event, and failedAt when its last attempt failed.
 	storedAt, failedAt time.Time
 }
@@ -37,8 +39,8 @@ func (f *failure) isStuck(now time.Time) bool {
 
 // worstFailure returns the event of a consumer that has failed most often, or the zero failure.
 func (k *Keeper) worstFailure(ctx context.Context, c *consumer.Consumer) (failure, error) {
-	if len(c.Failing) == 0 {
-		return failure{}, nil
+	if c.CountFailing() == 0 {
+		return k.firstShelvedFailure(ctx, c)
 	}
 	worst := slices.MaxFunc(c.Failing, func(a, b consumer.Failing) int { return cmp.Compare(a.Attempts, b.Attempts) })
 	last, found, err := k.FSM.Failing(c.Name, worst.ID)
@@ -48,6 +50,17 @@ func (k *Keeper) worstFailure(ctx context.Context, c *consumer.Consumer) (failur
 	r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), worst.ID)
 	failedAt := time.Unix(0, last.At)
 	return failure{id: worst.ID, attempts: worst.Attempts, storedAt: r.ProcessedAt, failedAt: failedAt}, err
+}
+
+// firstShelvedFailure returns the oldest event that waits on a consumer's shelf because it has failed, or the zero failure.
+func (k *Keeper) firstShelvedFailure(ctx context.Context, c *consumer.Consumer) (failure, error) {
+	first, err := k.shelvedFailures(c, 1)
+	if len(first) == 0 {
+		return failure{}, err
+	}
+	e := first[0]
+	r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), e.ID)
+	return failure{id: e.ID, attempts: e.Attempts, isShelved: true, storedAt: r.ProcessedAt, failedAt: time.Unix(0, e.FailedAt)}, err
 }
 
 // heldLanes returns, for each lane that waits for a failing event, the position of that event.
@@ -77,7 +90,7 @@ func (k *Keeper) Troubled() []oncelog.Consumer {
 // stuck returns the consumers that are stuck or blocked, as far as this node knows. It never waits,
 // and counts events only while some consumer has failing events or is blocked.
 func (k *Keeper) stuck() []oncelog.Consumer {
-	mayBeStuck := func(c *consumer.Consumer) bool { return len(c.Failing) > 0 || c.IsBlocked() }
+	mayBeStuck := func(c *consumer.Consumer) bool { return k.hasFailures(c) || c.IsBlocked() }
 	// The measurements are for the next call.
 	switch all := k.FSM.Consumers().All(); {
 	case slices.ContainsFunc(all, mayBeStuck):
@@ -114,7 +127,7 @@ func (k *Keeper) isOvertaken(ctx context.Context, c *consumer.Consumer) bool {
 		done := lane.Done
 		// A worker can still finish the events that it has.
 		if claim := c.Claim(lane.Claim); claim != nil && now < claim.Until {
-			done = max(done, claim.Through)
+			done = max(done, claim.LanesThrough())
 		}
 		after = min(after, done)
 	}

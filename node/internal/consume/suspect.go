@@ -49,5 +49,5 @@ func lastDueSuspect(c *consumer.Consumer, lane consumer.Lane, member string, now
 		return 0
 	}
 	// The state machine only notices that a lease has ended when it gives the lane to another worker.
-	return max(lane.Suspect, holder.Through)
+	return max(lane.Suspect, holder.LanesThrough())
 }

@@ -44,6 +44,8 @@ type Eraser struct {
 	Patience time.Duration
 	Tracker  *catchup.Tracker
 	Logger   *slog.Logger
+	// ClearReasons replaces the reasons for the failures of removed events, and returns the consumers where it can't yet.
+	ClearReasons func(context.Context) (left []string, err error)
 
 	// interrupted contains the events that the last call of lookUp has found, if it was interrupted.
 	interrupted atomic.Pointer[[]store.ErasedEvent]
@@ -71,7 +73,11 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 			return done, err
 		}
 	}
-	// Only the dead letters of very many consumers need more than one operation.
+	if r.Expired { // Workers' reasons for failures outlive the events that retention has removed.
+		if done.ReasonsLeft, err = e.ClearReasons(ctx); err != nil {
+			return done, err
+		}
+	}
 	for more := len(events) > 0 || r.Expired; more; more = len(events) > 0 {
 		n := min(len(events), raftfsm.MaxErasureEvents)
 		plan := raftfsm.ErasurePlan{Events: events[:n], Expired: r.Expired, By: by, Reason: r.Reason}
@@ -100,7 +106,7 @@ func (e *Eraser) purgeRefused(ctx context.Context, by, reason string) error {
 	return err
 }
 
-// plan returns the events that a request erases or purges.
+// plan returns the events that a request erases.
 func (e *Eraser) plan(ctx context.Context, r *oncelog.Erasure) ([]store.ErasedEvent, error) {
 	s, fsm := e.Group.Store, e.Group.FSM
 	last, log := s.LastID(), fsm.Cluster().String()
@@ -110,20 +116,7 @@ func (e *Eraser) plan(ctx context.Context, r *oncelog.Erasure) ([]store.ErasedEv
 	if len(r.IDs) > 0 && slices.Max(r.IDs) > last {
 		return nil, &oncelog.CursorAheadError{Last: last, Log: log}
 	}
-	ids := slices.Clone(r.IDs)
-	if r.Expired {
-		// Workers' reasons for failures outlive the events that retention has removed.
-		failed, err := s.PlanErasure(ctx, e.failedEvents())
-		if err != nil {
-			return nil, err
-		}
-		for _, event := range failed {
-			if event.Topic == store.RemovedTopic {
-				ids = append(ids, event.ID)
-			}
-		}
-	}
-	return e.lookUp(ctx, ids)
+	return e.lookUp(ctx, r.IDs)
 }
 
 // lookUp is [store.Store.PlanErasure]. On a slow or busy machine, thousands of scattered events can
@@ -173,15 +166,4 @@ func (e *Eraser) sharedWith(log string) uint64 {
 		}
 	}
 	return 0
-}
-
-// failedEvents returns the positions of the dead letters and failing events of all consumers.
-func (e *Eraser) failedEvents() (ids []uint64) {
-	for _, c := range e.Group.FSM.Consumers().All() {
-		ids = append(ids, c.Dead...)
-		for _, f := range c.Failing {
-			ids = append(ids, f.ID)
-		}
-	}
-	return ids
 }

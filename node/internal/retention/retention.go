@@ -56,6 +56,8 @@ type Trimmer struct {
 	Uncounted func() oncelog.TopicPatterns
 	// Consumers returns the consumers that this node has applied. Only Set and Remove need it.
 	Consumers func() consumer.State
+	// CheckPostponed returns an error if new rules would remove a postponed event before its date. It may be nil.
+	CheckPostponed func(ctx context.Context, before, after []oncelog.RetentionRule) error
 }
 
 // Store finds events to remove. It is a [store.Store].
@@ -98,7 +100,7 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 		if err != nil {
 			return err
 		}
-		if err := t.checkDelays(all, append(without(all, rule.Topic), rule)); err != nil {
+		if err := t.checkDelays(ctx, all, append(without(all, rule.Topic), rule)); err != nil {
 			return err
 		}
 	}
@@ -125,7 +127,7 @@ func (t *Trimmer) Remove(ctx context.Context, topic string) error {
 		}
 		return fmt.Errorf("%w: there is no rule for the topic %q", oncelog.ErrNotFound, topic)
 	}
-	if err := t.checkDelays(all, without(all, topic)); err != nil { // A more general rule then applies.
+	if err := t.checkDelays(ctx, all, without(all, topic)); err != nil { // A more general rule then applies.
 		return err
 	}
 	_, err = t.Cluster.Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
@@ -137,7 +139,7 @@ func without(rules []oncelog.RetentionRule, topic string) []oncelog.RetentionRul
 }
 
 // checkDelays returns an error if new rules would remove a consumer's events before they are due, and the old ones don't.
-func (t *Trimmer) checkDelays(before, after []oncelog.RetentionRule) error {
+func (t *Trimmer) checkDelays(ctx context.Context, before, after []oncelog.RetentionRule) error {
 	for _, c := range t.Consumers().All() {
 		// A rule and a delay that were set at the same time must not prevent all other changes.
 		if _, found := ruleset.Undercutting(before, &c.Settings); found {
@@ -147,7 +149,10 @@ func (t *Trimmer) checkDelays(before, after []oncelog.RetentionRule) error {
 			return err
 		}
 	}
-	return nil
+	if t.CheckPostponed == nil {
+		return nil
+	}
+	return t.CheckPostponed(ctx, before, after)
 }
 
 // Cutoff returns the position of the first event that a rule with this age would keep. Unlike the rule, it counts an

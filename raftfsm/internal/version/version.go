@@ -14,5 +14,5 @@ const (
 	Changes = 14 // revisions and protection of meters
 
 	// Latest is the highest version that this program knows.
-	Latest = 15
+	Latest = 16
 )

@@ -340,7 +340,7 @@ func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
 }
 
 func (p *purge) mergeMetadata(ctx context.Context) error {
-	return p.merge(ctx, append(p.rows, p.Metadata)...)
+	return p.merge(ctx, append(p.rows, p.Metadata...)...)
 }
 
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or

@@ -40,8 +40,9 @@ type Config struct {
 	// Free returns how many bytes are free on the disk.
 	Free func() (uint64, error)
 
-	// Metadata has the keys of the state machine's metadata. RowRanges returns the keys of a meter's rows with a prefix.
-	Metadata  pebble.KeyRange
+	// Metadata has the keys of the state machine's metadata, and of the reasons on shelves.
+	// RowRanges returns the keys of a meter's rows with a prefix.
+	Metadata  []pebble.KeyRange
 	RowRanges func(prefix []byte) []pebble.KeyRange
 
 	// StepBytes is about how many bytes of tables one step replaces. DiskReserve is how many must stay free.

@@ -43,7 +43,7 @@ them again. Repeating the command only affects the events that are dead by then.
 			return err
 		}
 		if q.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.Encode(wire.Retried{Count: retried}))
+			return c.PrintJSON(wire.Encode(oncelog.Retried{Count: retried}))
 		}
 		s, err := log.ConsumerState(ctx, name)
 		if err != nil {

@@ -1,0 +1,88 @@
+package consume
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
+)
+
+// turns chooses the individual events of one claim for a consumer that keeps an order. Each of them holds its real lane, so
+// that two events of one key never run at the same time. A worker runs individual events in parallel, so a claim only gets
+// one for each lane.
+type turns struct {
+	sorter sorter
+	known  *knownLanes
+	isFree []bool
+	// taken has the lane of each chosen event.
+	taken []uint8
+}
+
+// knownLanes remembers the lanes of a consumer's individual events. Otherwise, each claim would read all events that wait
+// for a busy lane.
+type knownLanes struct {
+	selection uint64
+	mu        sync.Mutex
+	byID      map[uint64]uint8
+}
+
+// maxKnownLanes is above the number of individual events that a consumer can have at one time.
+const maxKnownLanes = 1 << 15
+
+// turnsOf returns nil for a consumer that promises no order.
+func (k *Keeper) turnsOf(c *consumer.Consumer, member string) *turns {
+	if !c.KeepsOrder() {
+		return nil
+	}
+	t, now := &turns{sorter: newSorter(&c.Settings)}, k.now()
+	for _, lane := range c.Lanes {
+		holder := c.Claim(lane.Claim)
+		t.isFree = append(t.isFree, holder == nil || holder.Member == member || now >= holder.Until)
+	}
+	selection := consumer.SelectionOf(&c.Settings)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if known := k.knownLanes[c.Name]; known == nil || known.selection != selection {
+		k.knownLanes[c.Name] = &knownLanes{selection: selection, byID: make(map[uint64]uint8)}
+	}
+	t.known = k.knownLanes[c.Name]
+	return t
+}
+
+// narrow removes the events that are known not to be the first one of a free lane.
+func (t *turns) narrow(ids []uint64) []uint64 {
+	isFree := slices.Clone(t.isFree)
+	t.known.mu.Lock()
+	defer t.known.mu.Unlock()
+	return slices.DeleteFunc(ids, func(id uint64) bool {
+		lane, isKnown := t.known.byID[id]
+		if !isKnown {
+			return false
+		}
+		isFirst := isFree[lane]
+		isFree[lane] = false
+		return !isFirst
+	})
+}
+
+// take reports whether an event's lane is free, and then takes it.
+func (t *turns) take(r *oncelog.Record) bool {
+	lane := uint8(t.sorter.lane(r))
+	t.known.add(r.ID, lane)
+	if !t.isFree[lane] {
+		return false
+	}
+	t.isFree[lane] = false
+	t.taken = append(t.taken, lane)
+	return true
+}
+
+func (k *knownLanes) add(id uint64, lane uint8) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.byID) == maxKnownLanes {
+		clear(k.byID)
+	}
+	k.byID[id] = lane
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -46,6 +47,8 @@ type findings struct {
 	Conditions []string
 	// Jobs has a line for each consumer with a delay or a pause.
 	Jobs []string
+	// Shelved has a line for each postponed event.
+	Shelved []string
 	// Holds has the counts of holds, and Held a line for each row with holds.
 	Holds meter.HoldCounts
 	Held  []string
@@ -66,6 +69,10 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 		if c.Settings.Delay > 0 || c.IsPaused() {
 			f.Jobs = append(f.Jobs, fmt.Sprintf("%s: delay %s, paused %t, dead %v, aside %d", c.Name, c.Settings.Delay, c.IsPaused(), c.Dead, c.Aside()))
 		}
+		require.NoError(t, n.group.Store.VisitShelf(c.Name, c.Shelf.Floor, func(p consumer.Postponed) bool {
+			f.Shelved = append(f.Shelved, fmt.Sprintf("%s: %d until %d after %d attempts", c.Name, p.ID, p.Until, p.Attempts))
+			return true
+		}))
 	}
 	var err error
 	f.Tokens, err = n.tokens.All(t.Context())
@@ -157,6 +164,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-11": raftfsm.KindNoticeRules,
 	"format-12": raftfsm.KindChanges,
 	"format-13": raftfsm.KindJobs,
+	"format-14": raftfsm.KindPostponed,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -241,6 +249,7 @@ func TestWriteFixture(t *testing.T) {
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
 	useJobs(t, n, "in-the-store")
+	useShelf(t, n, "shelf-in-the-store")
 	useMeters(t, n)
 	useThresholds(t, n, "wallet", oncelog.Thresholds{Notices: "billing", Balance: []string{"0", "5"}, Percent: []string{"80"}})
 	useChange(t, n, "wallet", oncelog.MeterChange{Topics: []string{"usage", "batch"}, Aliases: []string{"tokens=units"}, Protected: new(true)})
@@ -248,6 +257,7 @@ func TestWriteFixture(t *testing.T) {
 	useChange(t, n, "tokens", oncelog.MeterChange{Where: []string{"source!=only in the log"}})
 	useThresholds(t, n, "tokens", oncelog.Thresholds{Notices: "only in the log", Total: []string{"100"}})
 	useJobs(t, n, "only-in-the-log")
+	useShelf(t, n, "shelf-only-in-the-log")
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
 	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
@@ -344,6 +354,32 @@ func useJobs(t *testing.T, n *Node, name string) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1, retried.Count)
 	_, err = k.PauseConsumer(ctx, name, true)
+	require.NoError(t, err)
+}
+
+// useShelf leaves a consumer with a key, a postponed event, a dropped one, and a woken one whose claim holds its lane.
+func useShelf(t *testing.T, n *Node, name string) {
+	t.Helper()
+	k, ctx := n.consumers, t.Context()
+	_, _, err := k.PutConsumer(ctx, name, oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{"order"}, Key: "source"})
+	require.NoError(t, err)
+	got, err := k.Claim(ctx, name, wire.ClaimRequest{Member: "worker", Limit: 3})
+	require.NoError(t, err)
+	ack := wire.Ack{Claim: got.Claim}
+	for _, e := range got.Events {
+		ack.Postponed = append(ack.Postponed, wire.Postponement{ID: e.ID, Until: time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)})
+	}
+	_, err = k.Ack(ctx, name, ack)
+	require.NoError(t, err)
+	require.NoError(t, k.RemoveDeadLetter(ctx, name, got.Events[1].ID))
+	_, err = k.RetryDeadLetters(ctx, name, []uint64{got.Events[2].ID})
+	require.NoError(t, err)
+	_, err = k.SeekConsumer(ctx, name, oncelog.Newest)
+	require.NoError(t, err)
+	got, err = k.Claim(ctx, name, wire.ClaimRequest{Member: "worker"})
+	require.NoError(t, err)
+	require.Len(t, got.Events, 1)
+	_, err = n.asCluster().Propose(ctx, raftfsm.NewClearReasons(consumer.Clear{Name: name, Failures: []consumer.Failure{{ID: got.Events[0].ID}}}))
 	require.NoError(t, err)
 }
 

@@ -45,6 +45,7 @@ func TestWhichVersionOfTheStoreOperationsNeed(t *testing.T) {
 		"a change":                 {[]Operation{plain, NewChangeMeter(1, oncelog.MeterChange{Protected: new(true)})}, 14},
 		"a change without effect":  {[]Operation{plain, NewChangeMeter(1, oncelog.MeterChange{Protected: new(false)})}, 5},
 		"a pause":                  {[]Operation{worker, NewPauseConsumer(consumer.Pause{Name: "c"})}, 15},
+		"cleared reasons":          {[]Operation{worker, NewClearReasons(consumer.Clear{Name: "c"})}, 16},
 		"a rejected pause":         {[]Operation{NewPauseConsumer(consumer.Pause{Name: "c"})}, 3},
 		"housekeeping":             {[]Operation{NewExpireHolds(), NewBackfillMeter(store.Backfill{Meter: 1})}, 3},
 		"housekeeping of eras":     {[]Operation{newEraChange(era.Change{Action: era.End, Keep: time.Hour})}, 3},

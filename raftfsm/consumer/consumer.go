@@ -387,6 +387,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	}
 	for _, claim := range slices.Clone(own.Claims) {
 		if claim.Member == p.Member {
+			c.suspectWoken(own, &claim)
 			own.end(claim.Number)
 		}
 	}

@@ -126,6 +126,17 @@ func (c *Change) unshelve(own *Consumer, ids ...uint64) {
 	}
 }
 
+// suspectWoken records that the due events of an abandoned claim may have started, which nothing else would show.
+func (c *Change) suspectWoken(own *Consumer, claim *Claim) {
+	for _, p := range claim.Redeliveries {
+		if f := own.FindFailing(p.ID); f != nil && f.IsOnlyDue() && !claim.Dead {
+			suspect := *f
+			suspect.Suspect = true
+			c.track(own, suspect, dueReason)
+		}
+	}
+}
+
 // Wake gives events on a shelf back to the workers. It returns their number.
 func (c *Change) Wake(w *Wake) (uint64, error) {
 	own := c.edit(w.Name)

@@ -19,16 +19,19 @@ import (
 	"github.com/oncelog/oncelog/internal/testkit/nodetest"
 )
 
-// How late the jobs of a consumer with a delay start, on three nodes with one Go worker. In each round, 100 jobs a second
+// How late delayed or postponed jobs start, on three nodes with one Go worker. In each round, 100 jobs a second
 // become due for 5 s. With leader-killed, the leader gets a kill -9 after two of those seconds. The figures cover all
 // jobs of all rounds. BenchmarkSlowJobs/idle compares workers without a delay with the last release.
 func BenchmarkDueJobs(b *testing.B) {
 	s := startSubject(b, nodetest.Program(b), 3)
-	for name, killsLeader := range map[string]bool{"healthy": false, "leader-killed": true} {
+	for name, c := range map[string]struct{ postpones, killsLeader bool }{
+		"healthy": {}, "leader-killed": {killsLeader: true},
+		"postponed": {postpones: true}, "postponed-leader-killed": {postpones: true, killsLeader: true},
+	} {
 		b.Run(name, func(b *testing.B) {
 			var millis []float64
 			for b.Loop() {
-				millis = append(millis, s.lateness(b, killsLeader)...)
+				millis = append(millis, s.lateness(b, c.postpones, c.killsLeader)...)
 			}
 			spread := bench.SpreadOf(millis)
 			b.ReportMetric(0, "ns/op")
@@ -41,13 +44,17 @@ func BenchmarkDueJobs(b *testing.B) {
 }
 
 // lateness runs one round, and returns how many milliseconds after its due time each job has first started.
-func (s *subject) lateness(b *testing.B, killsLeader bool) (millis []float64) {
+func (s *subject) lateness(b *testing.B, postpones, killsLeader bool) (millis []float64) {
 	const count, interval, delay = 500, 10 * time.Millisecond, 2 * time.Second
 	require.NoError(b, s.Start(b.Context()))
 	leader, err := s.Leader(b.Context())
 	require.NoError(b, err)
 	topic := rand.Text()
-	consumer, err := s.log.Consumer(b.Context(), topic, oncelog.ConsumerSettings{Topics: []string{topic}, Delay: delay})
+	settings := oncelog.ConsumerSettings{Topics: []string{topic}, Delay: delay}
+	if postpones {
+		settings.Delay = 0
+	}
+	consumer, err := s.log.Consumer(b.Context(), topic, settings)
 	require.NoError(b, err)
 
 	var running sync.WaitGroup
@@ -72,6 +79,9 @@ func (s *subject) lateness(b *testing.B, killsLeader bool) (millis []float64) {
 	hasStarted := make(map[uint64]bool)
 	require.NoError(b, consumer.Run(ctx, func(_ context.Context, e client.Delivery) error {
 		late := time.Since(e.ProcessedAt.Add(delay))
+		if postpones && late < 0 {
+			return oncelog.Postpone(e.ProcessedAt.Add(delay))
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		if !hasStarted[e.ID] {

@@ -164,15 +164,20 @@ func (j *jobs) newQueue(b *testing.B, count int) (topic string) {
 	topic = rand.Text()
 	_, err := j.log.Consumer(b.Context(), topic, oncelog.ConsumerSettings{Topics: []string{topic}, After: oncelog.Newest})
 	require.NoError(b, err)
-	batch := make([]oncelog.Event, 1000)
-	for first := 0; first < count; first += len(batch) {
+	j.publishJobs(b, topic, 0, count)
+	return topic
+}
+
+// publishJobs publishes the jobs with the numbers from first up to end.
+func (j *jobs) publishJobs(b *testing.B, topic string, first, end int) {
+	for ; first < end; first += 1000 {
+		batch := make([]oncelog.Event, min(end-first, 1000))
 		for i := range batch {
 			batch[i] = newJob(topic, first+i)
 		}
 		_, err := j.log.PublishBatch(b.Context(), batch)
 		require.NoError(b, err)
 	}
-	return topic
 }
 
 func newJob(topic string, number int) oncelog.Event {

@@ -27,7 +27,7 @@ import (
 type reports struct {
 	*asker
 	secrets   *secrets
-	reminders *reminders
+	reminders []*reminders
 	// sent counts the sales, and newest is the position of the last acknowledged one.
 	sent   int
 	newest uint64
@@ -215,7 +215,7 @@ func (r *reports) compare(ctx context.Context, a oncelog.Aggregation) {
 			continue
 		}
 		// It also includes the reminders, which can be erased at any time.
-		if a.Topics == nil && r.reminders.hasErased() {
+		if a.Topics == nil && slices.ContainsFunc(r.reminders, (*reminders).hasErased) {
 			continue
 		}
 		if !assert.ObjectsAreEqual(want.totals, got.totals) {

@@ -31,6 +31,8 @@ type jobRecord struct {
 	erasedAt    time.Time
 	// isKept means that the log still has the job at the end.
 	isKept bool
+	// mayRunEarly is set before a request that would wake the job.
+	mayRunEarly bool
 }
 
 func (j *jobRecord) isOpen() bool { return !j.isDone && !j.mayBeErased }
@@ -45,6 +47,7 @@ type jobRecords struct {
 	sent       map[string]time.Time
 	byPosition map[uint64]*jobRecord
 	pauses     []period
+	turnRecords
 }
 
 func newJobRecords() *jobRecords {
@@ -150,11 +153,24 @@ func (c *clockErrors) note(node string, offset time.Duration, nodes int) {
 	}
 }
 
+func (c *clockErrors) wereWrong() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leads != nil
+}
+
+// mayShow reports whether most clocks may have reached a date at a true time.
+func (c *clockErrors) mayShow(date, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !now.Add(c.majorityLead + allowedEarly).Before(date)
+}
+
 // checkDue returns an error if a job has started too early. sent and now are true times.
 func (c *clockErrors) checkDue(job *oncelog.Record, sent, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	least := remindersSettings.Delay - allowedEarly
+	least := delayedJobs.settings.Delay - allowedEarly
 	// A job that is old enough may start before its processed_at, which can be days ahead.
 	waited := now.Sub(sent)
 	if waited >= least {

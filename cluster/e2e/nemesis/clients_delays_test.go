@@ -25,36 +25,46 @@ import (
 	"github.com/oncelog/oncelog/internal/sleep"
 )
 
-const (
-	remindersName   = "reminders"
-	reminderWorkers = 2
-)
+const reminderWorkers = 2
+
+// jobKind is a consumer, and the rule for its topic. Each rule keeps about 15 s of jobs, so it only overtakes workers that
+// are held up.
+type jobKind struct {
+	consumer string
+	rule     oncelog.RetentionRule
+	settings oncelog.ConsumerSettings
+}
 
 var (
-	// remindersRule keeps about 15 s of jobs, so it only overtakes workers that are held up.
-	remindersRule     = oncelog.RetentionRule{Topic: "reminder", MaxEvents: 40}
-	remindersSettings = oncelog.ConsumerSettings{
-		Topics: []string{remindersRule.Topic}, Lanes: 4, Lease: 2 * time.Second, Delay: 3 * time.Second,
+	delayedJobs = jobKind{
+		"reminders", oncelog.RetentionRule{Topic: "reminder", MaxEvents: 40},
+		oncelog.ConsumerSettings{Topics: []string{"reminder"}, Lanes: 4, Lease: 2 * time.Second, Delay: 3 * time.Second},
+	}
+	// The handlers of postponedJobs postpone each one until its own date. Its key is its source.
+	postponedJobs = jobKind{
+		"appointments", oncelog.RetentionRule{Topic: "appointment", MaxEvents: 40},
+		oncelog.ConsumerSettings{Topics: []string{"appointment"}, Lanes: 4, Lease: 2 * time.Second, Key: "source"},
 	}
 )
 
-// reminders is a job queue with a delay. Its workers die and create dead letters, while operators pause the consumer, retry
+// reminders is a job queue with a delay or with dates. Its workers die and create dead letters, while operators pause the consumer, retry
 // its dead letters, move it back and erase jobs. No job may start early or be skipped, and no claim may get a job during
 // a pause or after the job's erasure. The workers need a simulated network.
 type reminders struct {
 	*asker
+	jobKind
 	cluster *cluster.Cluster
 	jobs    *jobRecords
-	clocks  clockErrors
+	clocks  *clockErrors
 	// These count rare states.
-	retried, moved, pausedClaims atomic.Int64
+	retried, moved, pausedClaims, woken atomic.Int64
 }
 
 func (r *reminders) start(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	requireRule(t, c, remindersRule)
-	require.NoError(t, c.Await(t.Context(), "a consumer with a delay", func(ctx context.Context) error {
-		_, err := c.Nodes()[0].Client().Consumer(ctx, remindersName, remindersSettings)
+	requireRule(t, c, r.rule)
+	require.NoError(t, c.Await(t.Context(), "the consumer "+r.consumer, func(ctx context.Context) error {
+		_, err := c.Nodes()[0].Client().Consumer(ctx, r.consumer, r.settings)
 		return err
 	}))
 }
@@ -75,7 +85,8 @@ func (r *reminders) run(ctx context.Context) {
 		})
 	}
 	for number := 0; sleep.For(ctx, rig.Between(r.random, 0, 700*time.Millisecond)); number++ {
-		e := rig.Event(remindersRule.Topic, strconv.Itoa(number))
+		e := rig.Event(r.rule.Topic, strconv.Itoa(number))
+		e.Source = strconv.Itoa(number % 2)
 		r.jobs.noteSent(e.EventID, r.date())
 		if position := r.publishOwn(ctx, e); position != 0 {
 			r.jobs.update(position, func(*jobRecord) {})
@@ -87,11 +98,11 @@ func (r *reminders) run(ctx context.Context) {
 func (r *reminders) keepPausing(ctx context.Context, a *asker) {
 	hasFailedResume := false
 	for sleep.For(ctx, rig.Between(a.random, 0, 8*time.Second)) {
-		paused, _ := insist(ctx, a, (*client.Client).PauseConsumer)
+		paused, _ := r.insist(ctx, a, (*client.Client).PauseConsumer)
 		pause := period{begin: time.Now()}
 		sleep.For(ctx, rig.Between(a.random, 0, 4*time.Second))
 		pause.end = time.Now()
-		shown, _ := insist(ctx, a, (*client.Client).ConsumerState)
+		shown, _ := r.insist(ctx, a, (*client.Client).ConsumerState)
 		if ctx.Err() != nil {
 			return
 		}
@@ -99,20 +110,20 @@ func (r *reminders) keepPausing(ctx context.Context, a *asker) {
 		if !hasFailedResume || !shown.PausedAt.IsZero() && shown.PausedAt.Equal(paused.PausedAt) {
 			r.jobs.notePause(pause)
 		}
-		if _, attempts := insist(ctx, a, (*client.Client).ResumeConsumer); attempts > 1 {
+		if _, attempts := r.insist(ctx, a, (*client.Client).ResumeConsumer); attempts > 1 {
 			hasFailedResume = true
 		}
 	}
 }
 
 // insist sends a request about the consumer to random nodes, until it succeeds or ctx ends.
-func insist(
+func (r *reminders) insist(
 	ctx context.Context, a *asker, request func(*client.Client, context.Context, string) (oncelog.Consumer, error),
 ) (shown oncelog.Consumer, attempts int) {
 	for {
 		attempts++
 		limited, cancel := context.WithTimeout(ctx, time.Second)
-		shown, err := request(a.node().Client(), limited, remindersName)
+		shown, err := request(a.node().Client(), limited, r.consumer)
 		cancel()
 		if err == nil || !sleep.For(ctx, 100*time.Millisecond) {
 			return shown, attempts
@@ -130,14 +141,15 @@ func (r *reminders) operate(ctx context.Context, a *asker) {
 }
 
 func (r *reminders) retryAll(ctx context.Context, a *asker) {
-	retried, _ := a.node().Client().RetryAllDeadLetters(ctx, remindersName)
+	retried, _ := a.node().Client().RetryAllDeadLetters(ctx, r.consumer)
 	r.retried.Add(int64(retried))
 }
 
 func (r *reminders) retryFirst(ctx context.Context, a *asker) {
-	for letter, err := range a.node().Client().DeadLetters(ctx, remindersName) {
+	for letter, err := range a.node().Client().DeadLetters(ctx, r.consumer) {
 		if err == nil {
-			retried, _ := a.node().Client().RetryDeadLetters(ctx, remindersName, letter.ID)
+			r.jobs.update(letter.ID, func(j *jobRecord) { j.mayRunEarly = true }) // After a seek, it can be postponed too.
+			retried, _ := a.node().Client().RetryDeadLetters(ctx, r.consumer, letter.ID)
 			r.retried.Add(int64(retried))
 		}
 		return
@@ -146,7 +158,7 @@ func (r *reminders) retryFirst(ctx context.Context, a *asker) {
 
 // seekBack moves the consumer to a position before all open jobs, so the seek skips none, however late it's applied.
 func (r *reminders) seekBack(ctx context.Context, a *asker) {
-	shown, err := a.node().Client().ConsumerState(ctx, remindersName)
+	shown, err := a.node().Client().ConsumerState(ctx, r.consumer)
 	if err != nil {
 		return
 	}
@@ -154,9 +166,19 @@ func (r *reminders) seekBack(ctx context.Context, a *asker) {
 	if after <= back {
 		return // A seek to 0 would skip the jobs that retention has removed.
 	}
-	if _, err := a.node().Client().SeekConsumer(ctx, remindersName, after-back); err == nil {
+	if r.seek(ctx, a.node().Client(), after-back) == nil {
 		r.moved.Add(1)
 	}
+}
+
+// seek records when the consumer's claims may have ended. A request that fails can still be applied at any later time.
+func (r *reminders) seek(ctx context.Context, log *client.Client, after uint64) error {
+	done := r.jobs.noteSeek(r.date())
+	_, err := log.SeekConsumer(ctx, r.consumer, after)
+	if err == nil {
+		done(r.date())
+	}
+	return err
 }
 
 // erase erases an open job, which may be waiting, running, dead or retried.
@@ -191,7 +213,7 @@ func (r *reminders) runConsumer(life context.Context) error {
 		return err
 	}
 	defer log.Close()
-	consumer, err := log.Consumer(life, remindersName, remindersSettings)
+	consumer, err := log.Consumer(life, r.consumer, r.settings)
 	if err != nil {
 		return err
 	}
@@ -202,7 +224,7 @@ func (r *reminders) runConsumer(life context.Context) error {
 			return err
 		}
 		r.jobs.wasOvertaken.Store(true)
-		if _, err := log.SeekConsumer(life, remindersName, 0); err != nil && life.Err() != nil {
+		if err := r.seek(life, log, 0); err != nil && life.Err() != nil {
 			return err
 		}
 		sleep.For(life, 100*time.Millisecond)
@@ -210,7 +232,12 @@ func (r *reminders) runConsumer(life context.Context) error {
 }
 
 func (r *reminders) handle(life context.Context, d client.Delivery) error {
-	if err := r.clocks.checkDue(&d.Record, r.jobs.sentAt(d.EventID), r.date()); err != nil {
+	if r.settings.Delay == 0 {
+		defer r.jobs.noteRun(&d, r.date)()
+		if err := r.postponeUntilDue(life, &d); err != nil {
+			return err
+		}
+	} else if err := r.clocks.checkDue(&d.Record, r.jobs.sentAt(d.EventID), r.date()); err != nil {
 		r.fault(err)
 	}
 	var runs uint64
@@ -245,7 +272,7 @@ type claimRecorder struct {
 }
 
 func (c *claimRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
-	asked := time.Now()
+	asked, date := time.Now(), c.reminders.date()
 	response, err := c.Transport.RoundTrip(r)
 	if err != nil || response.StatusCode != http.StatusOK || !strings.HasSuffix(r.URL.Path, "/claim") {
 		return response, err
@@ -256,6 +283,7 @@ func (c *claimRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	response.Body = io.NopCloser(bytes.NewReader(body))
 	var claimed struct {
+		Claim   uint64
 		Blocked string
 		Events  []struct{ ID uint64 }
 	}
@@ -268,13 +296,14 @@ func (c *claimRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	for _, e := range claimed.Events {
 		c.reminders.jobs.update(e.ID, func(j *jobRecord) { j.claims = append(j.claims, period{asked, time.Now()}) })
 	}
+	c.reminders.jobs.noteClaim(claimed.Claim, date)
 	return response, nil
 }
 
 // finish stops retention, which would disturb the comparison of the nodes.
 func (r *reminders) finish(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	requireRule(t, c, oncelog.RetentionRule{Topic: remindersRule.Topic, Forever: true})
+	requireRule(t, c, oncelog.RetentionRule{Topic: r.rule.Topic, Forever: true})
 }
 
 // requireDone lets a last worker finish all jobs, including the dead letters, and then checks all claims.
@@ -282,6 +311,7 @@ func (r *reminders) requireDone(t *testing.T, _ *cluster.Cluster) {
 	t.Helper()
 	require.NoError(t, r.drain(t.Context()))
 	require.NoError(t, r.jobs.checkClaims())
+	require.NoError(t, r.jobs.checkTurns(r.settings.Lease))
 }
 
 func (r *reminders) drain(ctx context.Context) error {
@@ -302,11 +332,14 @@ func (r *reminders) drain(ctx context.Context) error {
 func (r *reminders) checkDrained(ctx context.Context) error {
 	log := r.node().Client()
 	// A pause that has failed may still be applied, so one resume isn't enough.
-	if _, err := log.ResumeConsumer(ctx, remindersName); err != nil {
+	if _, err := log.ResumeConsumer(ctx, r.consumer); err != nil {
 		return err
 	}
 	r.retryAll(ctx, r.asker)
-	for e, err := range log.Events(ctx, oncelog.Query{Topics: remindersSettings.Topics}, oncelog.Linearizable) {
+	if r.settings.Delay == 0 && r.clocks.wereWrong() {
+		r.runOpenJobsNow(ctx, log)
+	}
+	for e, err := range log.Events(ctx, oncelog.Query{Topics: r.settings.Topics}, oncelog.Linearizable) {
 		if err != nil {
 			return err
 		}

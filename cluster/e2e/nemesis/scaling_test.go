@@ -57,7 +57,7 @@ func scalingPlan(seed uint64) plan {
 		zones:         []string{"a", "b", "c"}[:oneOf(random, 0, 2, 3, 3)],
 		snapshotBytes: oneOf[int64](random, 0, 8<<10, 128<<10), sendsCopies: random.IntN(2) == 0,
 		hasSecret: seed%2 == 1,
-		features:  pick(random, oneOf(random, 0, 0, 1, 1, 3), []string{"workers", "erasures", "backups"}),
+		features:  pick(random, oneOf(random, 0, 0, 1, 1, 3), []string{"workers", "erasures", "backups", "dates"}),
 	}
 	// Small fleets are cheaper, and have fewer stand-bys to hide a mistake.
 	small := []int{minReplicas, 4, 4, 5, 5, 5, 6}

@@ -83,6 +83,7 @@ func (w *workload) clientStates() counts {
 		"a worker repeats an event":          w.team.repeated,
 		"a worker gives lanes back":          int(w.team.givenBack.Load()),
 		"a worker misses its claim's number": int(w.team.lost.Load()),
+		"a postponed job is woken":           int(w.appointments.woken.Load()),
 		"a claim meets a pause":              int(w.reminders.pausedClaims.Load()),
 		"a dead letter is retried":           int(w.reminders.retried.Load()),
 		"a delayed consumer is moved back":   int(w.reminders.moved.Load()),

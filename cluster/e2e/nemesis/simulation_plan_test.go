@@ -61,7 +61,7 @@ func plainPlan(t *testing.T, features ...string) plan {
 var worstFaults = map[string]string{
 	"retention": "all clocks jump", "keys": "wrong clock", "rates": "wrong clock", "holds": "handover", "backups": "replace",
 	"refunds": "replies to clients lost", "meters": "fall behind", "balances": "fall behind", "columns": "fall behind",
-	"erasures": "keep resetting", "views": "keep resetting", "delays": "wrong clock",
+	"erasures": "keep resetting", "views": "keep resetting", "delays": "wrong clock", "dates": "wrong clock",
 }
 
 func randomPlan(seed uint64) plan {

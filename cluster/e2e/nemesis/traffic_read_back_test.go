@@ -34,7 +34,7 @@ func (tr *traffic) readBack(ctx context.Context, nodes []*cluster.Node) error {
 }
 
 func hasRetention(topic string) bool {
-	return topic == linesRule.Topic || topic == agingRule.Topic || topic == remindersRule.Topic
+	return topic == linesRule.Topic || topic == agingRule.Topic || topic == delayedJobs.rule.Topic || topic == postponedJobs.rule.Topic
 }
 
 // readNode reads all events of a node, and returns them by key.

@@ -30,22 +30,23 @@ type workload struct {
 	note func(format string, args ...any)
 
 	// traffic always runs. The other clients only run if their feature is among features.
-	traffic    *traffic
-	features   []feature
-	secrets    *secrets
-	allowances *allowances
-	wallets    *wallets
-	lookups    *lookups
-	reports    *reports
-	rates      *rates
-	shipper    *shipper
-	aging      *aging
-	refunds    *refunds
-	team       *team
-	viewing    *viewing
-	dashboard  *dashboard
-	reminders  *reminders
-	restores   *restores
+	traffic      *traffic
+	features     []feature
+	secrets      *secrets
+	allowances   *allowances
+	wallets      *wallets
+	lookups      *lookups
+	reports      *reports
+	rates        *rates
+	shipper      *shipper
+	aging        *aging
+	refunds      *refunds
+	team         *team
+	viewing      *viewing
+	dashboard    *dashboard
+	reminders    *reminders
+	appointments *reminders
+	restores     *restores
 	// notices is nil unless the meters have thresholds.
 	notices *history.Notices
 }
@@ -64,8 +65,11 @@ func newWorkload(t *testing.T, tr *traffic, c *cluster.Cluster, dir string, note
 	w.team = &team{asker: tr.asker(w.refunds.name + 1 + refunders), cluster: c}
 	w.viewing = &viewing{traffic: tr, firstName: w.team.name + 1, secrets: w.secrets}
 	w.dashboard = &dashboard{asker: tr.asker(w.viewing.firstName + viewers)}
-	w.reminders = &reminders{asker: tr.asker(w.dashboard.name + 1), cluster: c, jobs: newJobRecords()}
-	w.reports.reminders = w.reminders
+	w.reminders = &reminders{asker: tr.asker(w.dashboard.name + 1), jobKind: delayedJobs, cluster: c, jobs: newJobRecords(), clocks: new(clockErrors)}
+	w.appointments = &reminders{
+		asker: tr.asker(w.reminders.name + 3 + reminderWorkers), jobKind: postponedJobs, cluster: c, jobs: newJobRecords(), clocks: w.reminders.clocks,
+	}
+	w.reports.reminders = []*reminders{w.reminders, w.appointments}
 	w.restores = &restores{workload: w, random: rand.New(rand.NewPCG(tr.seed, 3))}
 	t.Cleanup(func() { w.keepHistory(t) })
 	return w
@@ -103,6 +107,7 @@ func (w *workload) allFeatures() []feature {
 		{name: "retention", actsAfter: agingRule.MaxAge, start: w.aging.start, run: w.aging.run, finish: w.aging.finish},
 		{name: "workers", start: w.team.start, run: w.team.run, check: w.team.requireDone},
 		{name: "delays", start: w.reminders.start, run: w.reminders.run, finish: w.reminders.finish, check: w.reminders.requireDone},
+		{name: "dates", start: w.appointments.start, run: w.appointments.run, finish: w.appointments.finish, check: w.appointments.requireDone},
 		{name: "bulk", run: func(ctx context.Context) { w.traffic.loadInBursts(ctx, w.shipper.name+1) }},
 		{name: "erasures", run: w.secrets.run, finish: w.secrets.requireGone},
 		{name: "backups", configure: w.restores.configure, run: w.restores.run, check: w.restores.requireExact},

@@ -393,13 +393,8 @@ func (o *offer) hasErased(erased store.ErasedSet) bool {
 // wasAbandoned reports whether an event was part of the abandoned claim. The state machine doesn't
 // make such events suspect.
 func (o *offer) wasAbandoned(e *oncelog.Delivery) bool {
-	switch {
-	case o.abandoned == nil:
-		return false
-	case o.redeliveries != nil:
-		return slices.ContainsFunc(o.abandoned.Redeliveries, func(p consumer.Redelivery) bool { return p.ID == e.ID })
-	}
-	return e.ID <= o.abandoned.LanesThrough() && o.seen.consumer.Lanes[e.Lane].Claim == o.abandoned.Number
+	return o.abandoned != nil && o.redeliveries == nil && e.ID <= o.abandoned.LanesThrough() &&
+		o.seen.consumer.Lanes[e.Lane].Claim == o.abandoned.Number
 }
 
 // mayHaveStarted reports whether a consumer's state shows that a worker may already have started an event of an offer.

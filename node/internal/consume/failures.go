@@ -46,11 +46,20 @@ func earlierOf(a, b time.Time) time.Time {
 
 // hasFailures reports whether any event of a consumer has failed and will be retried.
 func (k *Keeper) hasFailures(c *consumer.Consumer) bool {
-	if c.CountFailing() > 0 || !c.HasShelf() {
-		return c.CountFailing() > 0
+	if c.CountFailing() > 0 {
+		return true
+	}
+	if !c.HasShelf() {
+		return false
 	}
 	_, failed, _ := k.Store.CountShelved(c.Name) // It only fails if the node is stopping.
 	return failed > 0
+}
+
+// isFailing reports whether an event of a consumer has failed and will be retried.
+func (k *Keeper) isFailing(c *consumer.Consumer, id uint64) bool {
+	e, _ := k.Store.Shelved(c.Name, id) // It only fails if the node is stopping.
+	return c.FindFailing(id) != nil || e != nil && e.Reason != ""
 }
 
 // shelvedFailures returns up to most of the events that wait on a consumer's shelf because they have failed.

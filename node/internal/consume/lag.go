@@ -188,7 +188,7 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	for _, f := range c.Failing {
 		shown.Waiting += m.waiting[f.ID]
 	}
-	if !c.IsPaused() && m.worst.isStuck(k.Clock()) && (m.worst.isShelved || c.FindFailing(m.worst.id) != nil) {
+	if !c.IsPaused() && m.worst.isStuck(k.Clock()) && k.isFailing(c, m.worst.id) {
 		shown.Stuck = m.worst.id
 	}
 	if m.isOvertaken {

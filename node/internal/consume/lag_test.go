@@ -115,7 +115,7 @@ func TestLastDoneIsNotPartOfTheReplicatedState(t *testing.T) {
 	t.Parallel()
 	k := withDeadLetters(t)
 	number, _ := k.claim(wire.ClaimRequest{Dead: true})
-	k.mustAck(wire.Ack{Claim: number, Events: []uint64{2}})
+	k.mustAck(wire.Ack{Claim: number, Events: []uint64{1}})
 	require.NotZero(t, k.state().LastDone)
 
 	c := *k.FSM.Consumers().Find("c")

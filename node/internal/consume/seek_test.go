@@ -73,7 +73,8 @@ func TestASeekTakesDeadLettersFromTheirWorker(t *testing.T) {
 	_, err := k.Ack(t.Context(), "c", wire.Ack{Claim: number, Failed: []wire.Failure{{ID: 3}}})
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
 	_, ids := k.claim(wire.ClaimRequest{Dead: true})
-	require.Equal(t, []uint64{1, 2}, ids)
+	require.Equal(t, []uint64{1}, ids, "one lane gets one letter at a time")
+	require.Equal(t, 2, k.state().Dead)
 }
 
 // The operation that removes a dead letter skips an event that is failing instead.

@@ -21,8 +21,6 @@ const (
 // failure is the event of a consumer that has failed most often.
 type failure struct {
 	id, attempts uint64
-	// isShelved means that the event waits on its consumer's shelf.
-	isShelved bool
 	// storedAt is when the log stored the event, and failedAt when its last attempt failed.
 	storedAt, failedAt time.Time
 }
@@ -60,7 +58,7 @@ func (k *Keeper) firstShelvedFailure(ctx context.Context, c *consumer.Consumer) 
 	}
 	e := first[0]
 	r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), e.ID)
-	return failure{id: e.ID, attempts: e.Attempts, isShelved: true, storedAt: r.ProcessedAt, failedAt: time.Unix(0, e.FailedAt)}, err
+	return failure{id: e.ID, attempts: e.Attempts, storedAt: r.ProcessedAt, failedAt: time.Unix(0, e.FailedAt)}, err
 }
 
 // heldLanes returns, for each lane that waits for a failing event, the position of that event.

@@ -33,11 +33,11 @@ func (w *worker) split(claimed wire.Claimed) []oncelog.Delivery {
 // the next batch comes from the same claim. Once the claim is used up, the next one is twice as
 // large, with up to maxBatches batches. After any other batch, the ack gives the rest of the claim
 // back, and the next claim has only one batch.
-func (w *worker) pace(took time.Duration) {
+func (w *worker) pace(c *Claim, took time.Duration) {
 	if w.batch == 0 {
 		return
 	}
-	isDone := w.pause == 0 && len(w.ack.Failed) == 0
+	isDone := w.pause == 0 && !c.hasFailures()
 	if !isDone || took > quickBatch {
 		w.slowDown()
 	} else if len(w.rest.Events) == 0 {

@@ -9,7 +9,8 @@ import (
 
 // RunDead passes each dead letter of the consumer to handle once, oldest first, and returns nil
 // when it has tried all of them. If handle succeeds, the dead letter is removed. If handle fails,
-// the event stays a dead letter, with the new reason.
+// the event stays a dead letter, with the new reason. If handle returns [oncelog.Postpone], the event is
+// no longer a dead letter, and the consumer's usual workers get it at that date.
 //
 // The options, the leases and the errors of handle work as in [Consumer.Run]. After an
 // [oncelog.NotTried], RunDead continues with the same dead letter. If ctx ends, RunDead waits for

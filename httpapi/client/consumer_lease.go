@@ -54,6 +54,10 @@ func signal(c chan<- struct{}) {
 func (c *Claim) report(ctx context.Context) (wire.Acked, error) {
 	a := c.progress()
 	acked, err := c.consumer.client.ack(ctx, c.consumer.Name, a, nil)
+	if isPostponingRefused(a, err) {
+		c.refuse()
+		return c.report(ctx) // without the postponements
+	}
 	if err != nil {
 		return acked, err
 	}
@@ -95,7 +99,7 @@ func (c *Claim) progress() *wire.Ack {
 		return c.shrinking
 	}
 	// A complete list would end the claim, which only the last ack may do.
-	if len(c.openEvents()) == 0 {
+	if len(c.openEvents()) == 0 || c.isRefused.Load() {
 		return &wire.Ack{Claim: c.Number}
 	}
 	return c.partialAck()
@@ -106,6 +110,7 @@ func (c *Claim) progress() *wire.Ack {
 func (c *Claim) partialAck() *wire.Ack {
 	done := slices.Concat(c.earlier, slices.Sorted(maps.Keys(c.done)))
 	a := &wire.Ack{Claim: c.Number, Events: done, Failed: slices.Clone(c.unreported)}
+	c.addDates(a)
 	if rest := c.unfinishedEvents(); len(rest) > 0 {
 		a.Through = before(rest[0].ID)
 	}

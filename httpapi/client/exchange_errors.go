@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -103,11 +104,12 @@ func (t *target) rejection(answer error) error {
 }
 
 // RetryAfter returns the delay in the header Retry-After of a response, or 0. If the header
-// contains a time, the delay counts from the header Date.
+// contains a time, the delay counts from the header Date. The result is at most [oncelog.MaxRetryPause].
 func RetryAfter(h http.Header) time.Duration {
 	value := h.Get("Retry-After")
-	if seconds, err := strconv.Atoi(value); err == nil {
-		return time.Duration(max(seconds, 0)) * time.Second
+	// For a number that is out of range, ParseInt returns the nearest one.
+	if seconds, err := strconv.ParseInt(value, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
+		return min(time.Duration(max(seconds, 0))*time.Second, oncelog.MaxRetryPause)
 	}
 	at, err := http.ParseTime(value)
 	if err != nil {
@@ -117,5 +119,5 @@ func RetryAfter(h http.Header) time.Duration {
 	if err != nil {
 		now = time.Now()
 	}
-	return max(at.Sub(now), 0)
+	return min(max(at.Sub(now), 0), oncelog.MaxRetryPause)
 }

@@ -83,6 +83,21 @@ const (
 	unknownMethod    = "method_not_allowed"
 )
 
+// This is how a node says that another node is too old for a request, or may be.
+const (
+	earlierVersion = "runs an earlier version"
+	unknownVersion = "the version of node"
+)
+
+// needsUpgrade reports whether err means that the node is too old for a request, or that another one may be. The code
+// not_ready doesn't show that, because a node that is starting responds with it too.
+func needsUpgrade(err error) bool {
+	if p, ok := errors.AsType[*wire.Problem](err); ok && p.Code == wire.CodeNotReady {
+		return strings.Contains(p.Detail, earlierVersion) || strings.Contains(p.Detail, unknownVersion)
+	}
+	return errors.As(err, new(*outdatedError))
+}
+
 // hasNewerNodes reports whether err is an [*outdatedError], and some node hasn't returned one yet.
 func (b *backoff) hasNewerNodes(err error) bool {
 	outdated, ok := errors.AsType[*outdatedError](err)

@@ -53,6 +53,10 @@ type request struct {
 	isDryRun bool
 	// isUrgent asks the node to let the events overtake bulk loads.
 	isUrgent bool
+	// postpones is set for an ack with postponed events. It isn't retried if the cluster needs an upgrade, which can take days.
+	postpones bool
+	// changesTopics allows a consumer's new settings to drop events.
+	changesTopics bool
 	// isOutcome, if set, receives each problem, and reports whether it's the outcome of a single event or
 	// hold. Such a problem counts like a receipt, even after an attempt whose outcome is unknown.
 	isOutcome func(*wire.Problem) bool
@@ -153,6 +157,9 @@ func (c *Client) persist(ctx context.Context, r request, attempt func(*backoff) 
 			return nil
 		}
 		again := retryable(err) || b.hasNewerNodes(err) || r.lasting && !isVerdict(err)
+		if r.postpones && needsUpgrade(err) {
+			again = false
+		}
 		if again && c.retry && r.warn != nil && !warned && (!retryable(err) || b.isLate()) {
 			warned = true
 			r.warn(err)

@@ -212,9 +212,6 @@ const (
 	WarnSkipped WarningCode = "skipped"
 	// WarnExpired means that a read of a meter leaves out the windows before the time in Value; see [Meter.Keep].
 	WarnExpired WarningCode = "expired"
-	// WarnNarrowed means that a request has changed a consumer so that it may skip events that it used to get. They
-	// all come after the position in Value.
-	WarnNarrowed WarningCode = "narrowed"
 	// WarnMissingKey means that a consumer's events lack its key, so they all share one lane.
 	WarnMissingKey WarningCode = "missing_key"
 	// WarnRefundDiffers means that a stored refund takes other amounts from a meter than its original has added, takes

@@ -73,13 +73,16 @@ func (s *Server) putConsumer(ctx context.Context, c *call, settings oncelog.Cons
 		return none, err
 	}
 	var narrowed *narrowing
-	before, err := s.cfg.Consumers.ConsumerSettings(ctx, c.name)
+	before, err := s.settingsBefore(ctx, c.name, &settings)
 	existed := err == nil
 	if existed {
 		narrowed, err = s.findNarrowing(ctx, c.name, &before, &settings)
 	}
 	if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 		return none, asUnavailable(err)
+	}
+	if err := narrowed.check(ctx, c.Request); err != nil {
+		return none, err
 	}
 	c.actions = actions
 	after, created, err := s.putConsumerAs(ctx, grantOf(ctx), c.name, settings)
@@ -94,14 +97,13 @@ func (s *Server) putConsumer(ctx context.Context, c *call, settings oncelog.Cons
 	if existed && !created {
 		s.auditSettings(c, &before, &after.ConsumerSettings)
 	}
-	var warnings []oncelog.Warning
 	if narrowed != nil && !created {
 		s.logNarrowing(c.Request, narrowed)
-		warnings = append(warnings, narrowed.warning())
 	}
+	var warnings []oncelog.Warning
 	if len(settings.Where) > 0 {
 		selected := oncelog.Query{Allowed: after.Topics, Source: after.Source, Where: after.Where}
-		warnings = append(warnings, s.advise(c.Context(), oncelog.Aggregation{Query: selected})...)
+		warnings = s.advise(c.Context(), oncelog.Aggregation{Query: selected})
 	}
 	wire.SetWarnings(c.header, append(warnings, s.reviewKey(c.Context(), &after)...))
 	return wire.WithClaims(after), nil

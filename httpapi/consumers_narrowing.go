@@ -4,9 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strconv"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -15,6 +16,17 @@ import (
 type narrowing struct {
 	before oncelog.Consumer
 	wanted *oncelog.ConsumerSettings
+}
+
+// settingsBefore returns the settings that a request would change. If the request could drop events, this node catches up
+// first, or it could miss that a topic has just been added.
+func (s *Server) settingsBefore(ctx context.Context, name string, wanted *oncelog.ConsumerSettings) (none oncelog.ConsumerSettings, _ error) {
+	if wanted.Topics != nil || wanted.Source != "" || len(wanted.Where) > 0 {
+		if _, err := s.cfg.Log.Stats(ctx, oncelog.Linearizable); err != nil {
+			return none, err
+		}
+	}
+	return s.cfg.Consumers.ConsumerSettings(ctx, name)
 }
 
 // findNarrowing returns nil if an existing consumer keeps all its events. Call it before the change, because
@@ -30,20 +42,25 @@ func (s *Server) findNarrowing(
 	return n, err
 }
 
-func (n *narrowing) remedy() string {
-	return fmt.Sprintf(`if that's a mistake, restore its settings, and run "oncelog consumers seek %s %d" `+
-		"to deliver all later events again", n.before.Name, n.before.Done)
-}
-
-func (n *narrowing) warning() oncelog.Warning {
-	// A long list of topics would push the remedy out of the header.
-	detail := fmt.Sprintf("the consumer %s may now skip events of %.500s; %s",
-		n.before.Name, query.DroppedEvents(&n.before.ConsumerSettings, n.wanted), n.remedy())
-	return oncelog.Warning{Code: oncelog.WarnNarrowed, Value: strconv.FormatUint(n.before.Done, 10), Detail: detail}
+// check returns an error unless the request says that it means to drop events. n may be nil.
+func (n *narrowing) check(ctx context.Context, r *http.Request) error {
+	if n == nil || r.Header.Get(wire.ChangeTopicsHeader) == "true" {
+		return nil
+	}
+	// These requests fail anyway, and the header wouldn't help them.
+	if g := grantOf(ctx); g != nil && !g.May(access.Consume) || query.Check(n.wanted.Where, nil) != nil {
+		return nil
+	}
+	return fmt.Errorf("%w: the consumer %s would no longer get the events of %s. If this worker's settings are outdated, "+
+		"update them, or let it use the consumer without creating it. To change the events of all workers, "+
+		`run "oncelog apply", use the client's option to change topics, or send the header %s: true`,
+		oncelog.ErrRefused, n.before.Name, query.DroppedEvents(&n.before.ConsumerSettings, n.wanted), wire.ChangeTopicsHeader)
 }
 
 // logNarrowing leaves out the conditions, because they can contain personal data.
 func (s *Server) logNarrowing(r *http.Request, n *narrowing) {
+	remedy := fmt.Sprintf(`if that's a mistake, restore its settings, and run "oncelog consumers seek %s %d" `+
+		"to deliver all later events again", n.before.Name, n.before.Done)
 	s.audit(r).Warn("the consumer may now skip events that it used to get", "consumer", n.before.Name,
-		"dropped_topics", query.DroppedTopics(&n.before.ConsumerSettings, n.wanted), "remedy", n.remedy())
+		"dropped_topics", query.DroppedTopics(&n.before.ConsumerSettings, n.wanted), "remedy", remedy)
 }

@@ -399,6 +399,7 @@ func TestOtherTopicsOfAConsumerAreLogged(t *testing.T) {
 		t.Helper()
 		r := httptest.NewRequestWithContext(t.Context(), "PUT", "/consumers/mailer", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set(wire.ChangeTopicsHeader, "true")
 		w := httptest.NewRecorder()
 		s.Handler().ServeHTTP(w, r)
 		require.Less(t, w.Code, 300, w.Body.String())
@@ -411,11 +412,19 @@ func TestOtherTopicsOfAConsumerAreLogged(t *testing.T) {
 	require.Contains(t, out.String(), "topics=[invoice] topics_before=[order]")
 }
 
-// A worker that restarts with yesterday's topics makes its consumer skip the events of today's.
-func TestNarrowingAConsumerWarns(t *testing.T) {
+// A worker that restarts with yesterday's topics must not make its consumer skip the events of today's.
+func TestNarrowingAConsumerNeedsTheHeader(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	s := newServer(t, new(fakeLog).fill(5, `{}`), func(c *httpapi.Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
+	put := func(body, header string) *httptest.ResponseRecorder {
+		r := httptest.NewRequestWithContext(t.Context(), "PUT", "/consumers/mailer", strings.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Oncelog-Change-Topics", header)
+		w := httptest.NewRecorder()
+		s.Handler().ServeHTTP(w, r)
+		return w
+	}
 	for _, step := range []struct{ body, dropped string }{
 		{`{"topics":["order"],"after":3}`, ""},
 		{`{"topics":["order","refund"]}`, ""},
@@ -437,22 +446,21 @@ func TestNarrowingAConsumerWarns(t *testing.T) {
 		{`{"where":["m<\"8\""]}`, "its current conditions"},
 	} {
 		out.Reset()
-		r := httptest.NewRequestWithContext(t.Context(), "PUT", "/consumers/mailer", strings.NewReader(step.body))
-		r.Header.Set("Content-Type", "application/json")
-		w := httptest.NewRecorder()
-		s.Handler().ServeHTTP(w, r)
-		require.Less(t, w.Code, 300, w.Body.String())
-		warnings := wire.WarningsOf(w.Header())
+		w := put(step.body, "")
 		if step.dropped == "" {
-			require.Empty(t, warnings, step.body)
+			require.Less(t, w.Code, 300, w.Body.String())
+			require.Empty(t, wire.WarningsOf(w.Header()), step.body)
 			require.NotContains(t, out.String(), "WARN", step.body)
 			continue
 		}
-		require.NotEmpty(t, warnings, step.body)
-		require.EqualValues(t, "narrowed", warnings[0].Code)
-		require.Equal(t, "3", warnings[0].Value)
-		require.Contains(t, warnings[0].Detail, step.dropped)
-		require.Contains(t, warnings[0].Detail, "oncelog consumers seek mailer 3")
+		require.Equal(t, 409, w.Code, step.body)
+		require.Contains(t, w.Body.String(), `"code":"refused"`)
+		require.Contains(t, w.Body.String(), step.dropped)
+		require.Equal(t, 409, put(step.body, "false").Code)
+		require.NotContains(t, out.String(), "other events")
+
+		require.Equal(t, 200, put(step.body, "true").Code)
+		require.Equal(t, 200, put(step.body, "").Code, "a worker restarts with the same settings")
 		require.Regexp(t, `level=WARN .*dropped_topics=.*oncelog consumers seek mailer 3`, out.String())
 		require.Equal(t, step.dropped == "the topic refund", strings.Contains(out.String(), "dropped_topics=[refund]"))
 		require.NotContains(t, out.String(), "ann@")

@@ -33,18 +33,29 @@ type Consumer struct {
 // Delivery is an event that a worker has claimed.
 type Delivery = oncelog.Delivery
 
+// ConsumerOption changes how [Client.Consumer] treats an existing consumer.
+type ConsumerOption func(*request)
+
+// ChangeTopics allows topics, a source or conditions that select fewer events than before. The consumer then skips
+// the other events, for all its workers.
+func ChangeTopics() ConsumerOption { return func(r *request) { r.changesTopics = true } }
+
 // Consumer returns the consumer with the given name, and creates it if it doesn't exist. If it
 // exists, the call changes its settings and keeps its position. The key and the number of lanes
 // can't change: the error is then an [oncelog.ErrFixed].
 //
-// If the consumer may now skip events that it used to get, or if its events lack its key, the call
-// logs a warning like a worker, or passes it to [OnWarning]. To create and change nothing, use
-// [Client.AwaitConsumer].
-func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (*Consumer, error) {
+// If the consumer would no longer get all its events, the error is an [oncelog.ErrRefused], unless you
+// pass [ChangeTopics]. To create and change nothing, use [Client.AwaitConsumer].
+//
+// If the consumer's events lack its key, the call logs a warning like a worker, or passes it to [OnWarning].
+func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSettings, options ...ConsumerOption) (*Consumer, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
 	r := request{method: http.MethodPut, document: &s, reviewed: true}
+	for _, o := range options {
+		o(&r)
+	}
 	state, err := askConsumer(c.loggingWarnings(ctx), c, name, r, wire.Decode[oncelog.Consumer])
 	if err != nil {
 		return nil, err
@@ -177,16 +188,18 @@ func (c *Client) RetryDeadLetters(ctx context.Context, name string, ids ...uint6
 	if len(ids) == 0 {
 		return 0, nil
 	}
-	return c.retryDeadLetters(ctx, name, ids)
+	retried, err := c.Retry(ctx, name, wire.Retry{IDs: ids})
+	return retried.Count, err
 }
 
 // RetryAllDeadLetters is like [Client.RetryDeadLetters], for all of them.
 func (c *Client) RetryAllDeadLetters(ctx context.Context, name string) (uint64, error) {
-	return c.retryDeadLetters(ctx, name, nil)
+	retried, err := c.Retry(ctx, name, wire.Retry{All: true})
+	return retried.Count, err
 }
 
-func (c *Client) retryDeadLetters(ctx context.Context, name string, ids []uint64) (uint64, error) {
-	r := request{method: http.MethodPost, path: "/dead/retry", document: wire.Retry{IDs: ids, All: len(ids) == 0}}
-	retried, err := askConsumer(ctx, c, name, r, wire.Decode[oncelog.Retried])
-	return retried.Count, err
+// Retry is like [Client.RetryDeadLetters], and also counts the letters whose events are gone.
+func (c *Client) Retry(ctx context.Context, name string, which wire.Retry) (oncelog.Retried, error) {
+	r := request{method: http.MethodPost, path: "/dead/retry", document: which}
+	return askConsumer(ctx, c, name, r, wire.Decode[oncelog.Retried])
 }

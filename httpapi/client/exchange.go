@@ -378,6 +378,9 @@ func (x *exchange) request(t *target, r request) (*http.Request, error) {
 	if r.asksForEpoch {
 		req.Header["Prefer"] = []string{"epoch"}
 	}
+	if r.changesTopics {
+		req.Header[wire.ChangeTopicsHeader] = []string{"true"}
+	}
 	if r.accept != "" {
 		req.Header["Accept"] = []string{r.accept}
 	}

@@ -44,9 +44,6 @@ func (c *Client) loggingWarnings(ctx context.Context) context.Context {
 	}
 	return OnWarning(ctx, func(w oncelog.Warning) {
 		logger := cmp.Or(c.logger, slog.Default())
-		if w.Code == oncelog.WarnNarrowed {
-			logger.WarnContext(ctx, "a consumer gets fewer events", "detail", w.Detail)
-		}
 		if w.Code == oncelog.WarnMissingKey {
 			logger.WarnContext(ctx, "a consumer's events lack its key", "detail", w.Detail)
 		}

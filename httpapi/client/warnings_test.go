@@ -26,15 +26,15 @@ func TestARequestIsMarkedIfItLooksIntoLists(t *testing.T) {
 	}
 }
 
-func TestANarrowedConsumerIsLoggedUnlessTheCallerListens(t *testing.T) {
+func TestAConsumersWarningIsLoggedUnlessTheCallerListens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		narrows := func(w http.ResponseWriter, _ *http.Request) {
-			wire.SetWarnings(w.Header(), []oncelog.Warning{{Code: "narrowed", Detail: "it skips refund"}})
+		warns := func(w http.ResponseWriter, _ *http.Request) {
+			wire.SetWarnings(w.Header(), []oncelog.Warning{{Code: oncelog.WarnMissingKey, Detail: "no event has it"}})
 			_, _ = io.WriteString(w, `{"name":"mailer"}`)
 		}
 		var out bytes.Buffer
-		c := newClient(t, []string{newNode(t, narrows).URL}, client.WithLogger(slog.New(slog.NewTextHandler(&out, nil))))
+		c := newClient(t, []string{newNode(t, warns).URL}, client.WithLogger(slog.New(slog.NewTextHandler(&out, nil))))
 		var heard []oncelog.Warning
 		ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) { heard = append(heard, w) })
 		_, err := c.Consumer(ctx, "mailer", oncelog.ConsumerSettings{})
@@ -44,6 +44,6 @@ func TestANarrowedConsumerIsLoggedUnlessTheCallerListens(t *testing.T) {
 
 		_, err = c.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
 		require.NoError(t, err)
-		require.Regexp(t, `level=WARN .*it skips refund`, out.String())
+		require.Regexp(t, `level=WARN .*no event has it`, out.String())
 	})
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
+// ChangeTopicsHeader, with the value "true", allows a request to change a consumer so that it gets fewer events.
+const ChangeTopicsHeader = "Oncelog-Change-Topics"
+
 // position is the id of an event. In JSON, [oncelog.Newest] is newestText.
 type position uint64
 
@@ -24,7 +27,7 @@ func (p position) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (p *position) UnmarshalJSON(text []byte) error {
-	n, err := strconv.ParseUint(string(text), 10, 64)
+	n, err := strconv.ParseUint(string(withoutZeroFraction(text)), 10, 64)
 	switch {
 	case string(text) == newestText:
 		n = oncelog.Newest

@@ -216,6 +216,7 @@ func (u *unwanted) UnmarshalJSON([]byte) error { return errors.New(u.fault) }
 
 // decodeField checks a field's value, and decodes it into v, which points to a value of type t.
 func (d *Decoder) decodeField(name string, value jsontext.Value, t reflect.Type, v any) (err error) {
+	value = withoutZeroFraction(value)
 	if err := d.checkValue(name, value, t); err != nil {
 		return err
 	}

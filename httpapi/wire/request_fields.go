@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -124,12 +125,25 @@ func (d *Decoder) checkValue(name string, value jsontext.Value, t reflect.Type) 
 	return nil
 }
 
+// withoutZeroFraction turns a number such as 86400.0 into 86400, and returns other JSON values unchanged. Many
+// languages write a whole number that way if it's the result of a division.
+func withoutZeroFraction(value []byte) []byte {
+	if len(value) == 0 || !isDigit(value[0]) {
+		return value
+	}
+	whole, fraction, _ := bytes.Cut(value, []byte("."))
+	if len(bytes.TrimRight(fraction, "0")) > 0 {
+		return value
+	}
+	return whole
+}
+
 // laneNumber is a lane in a request. Unlike the numbers in other arrays, it can be 0.
 type laneNumber int
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (l *laneNumber) UnmarshalJSON(text []byte) error {
-	n, err := strconv.ParseUint(string(text), 10, 31)
+	n, err := strconv.ParseUint(string(withoutZeroFraction(text)), 10, 31)
 	if err != nil {
 		return errors.New("must be the number of a lane")
 	}

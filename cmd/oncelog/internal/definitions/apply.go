@@ -67,7 +67,8 @@ func (s Step) send(ctx context.Context, c *console.Console, log *client.Client) 
 		_, err = log.CreateMeter(ctx, value)
 	case oncelog.ConsumerSettings:
 		w := &cli.Warner{Console: c}
-		_, err = log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) }), s.Name, value)
+		warning := client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) })
+		_, err = log.Consumer(warning, s.Name, value, client.ChangeTopics()) // The plan has shown it as a loss.
 	case oncelog.Thresholds:
 		if value.IsZero() {
 			return log.RemoveThresholds(ctx, s.Name)

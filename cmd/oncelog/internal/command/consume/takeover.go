@@ -32,17 +32,18 @@ func (o *consumeOptions) join(
 	} else if err != nil {
 		return nil, err
 	}
-	if !o.changeTopics {
-		if err := checkTakeover(&state, &o.settings); err != nil {
-			return nil, err
-		}
+	var options []client.ConsumerOption
+	if o.changeTopics {
+		options = append(options, client.ChangeTopics())
+	} else if err := checkTakeover(&state, &o.settings); err != nil {
+		return nil, err
 	}
 	if onlyShows && !o.yes {
 		if err := o.confirmTaking(ctx, c, &state); err != nil {
 			return nil, err
 		}
 	}
-	return log.Consumer(printingWarnings(ctx, c), name, o.settings)
+	return log.Consumer(printingWarnings(ctx, c), name, o.settings, options...)
 }
 
 // printingWarnings returns a context that prints the warnings about a consumer.
@@ -62,13 +63,18 @@ func (o *consumeOptions) await(
 	return consumer, o.confirmTaking(ctx, c, &consumer.Consumer)
 }
 
-// checkTakeover returns an error if the settings would take events from a running worker, or skip
-// events that stopped workers have left.
+// checkTakeover returns an error if the settings would take events from the consumer. The nodes refuse
+// that too, but this error comes before any question, and names the flag.
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	lost := query.DroppedEvents(&c.ConsumerSettings, s)
 	switch {
-	case lost == "" || c.Asked.IsZero() && !hasWork(c):
+	case lost == "":
 		return nil
+	case c.Asked.IsZero() && !hasWork(c):
+		return fmt.Errorf("the consumer %s would no longer get the events of %s. "+
+			"If this worker's flags are outdated, update them, or use --no-create instead. "+
+			"To change the events of all workers, add --change-topics",
+			c.Name, lost)
 	case c.Asked.IsZero():
 		left := "still has " + lagEvents(c.Lag)
 		if c.Lag == 0 {

@@ -38,7 +38,11 @@ func TestNobodyTakesOverAConsumerByAccident(t *testing.T) {
 	} {
 		state := oncelog.Consumer{Name: "mailer", ConsumerSettings: oncelog.ConsumerSettings{Topics: topics(c.has), Source: c.source}}
 		settings := oncelog.ConsumerSettings{Topics: topics(c.wants), Source: c.wantsSource}
-		require.NoError(t, checkTakeover(&state, &settings), "nobody has asked for events within the last minute")
+		if err := checkTakeover(&state, &settings); c.lost == "" {
+			require.NoError(t, err, "%+v", c)
+		} else {
+			require.ErrorContains(t, err, "the consumer mailer would no longer get the events of "+c.lost+". ")
+		}
 		state.Lag = 1200
 		if err := checkTakeover(&state, &settings); c.lost == "" {
 			require.NoError(t, err, "%+v", c)
@@ -71,7 +75,6 @@ func TestNobodyChangesConditionsByAccident(t *testing.T) {
 		{has: []string{"a=1", "a=2"}, wants: []string{"a=1"}, lost: "its current conditions (a=1, a=2) that don't meet the new ones"},
 	} {
 		state := oncelog.Consumer{ConsumerSettings: oncelog.ConsumerSettings{Where: c.has}}
-		require.NoError(t, checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}), "no event is left")
 		state.LagIsPartial = true
 		if err := checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}); c.lost == "" {
 			require.NoError(t, err, "%+v", c)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"errors"
+	"net/http"
 	"os"
 
 	"github.com/spf13/pflag"
@@ -49,8 +50,40 @@ func (i *Identity) HasAuthority() bool {
 	return cmp.Or(i.CAFile, os.Getenv(CAFileVariable), secret) != ""
 }
 
-// ClientOptions returns the options for a client.
-func (i *Identity) ClientOptions() (options []client.Option, err error) {
+// ClientOptions returns the options for a client. The client follows changes of the identity's files, so that a command
+// can keep running while its token or the cluster's secret is replaced.
+func (i *Identity) ClientOptions() ([]client.Option, error) { return i.clientOptions(unwrapped) }
+
+// clientOptions also wraps the client's transport, because a client only takes one [client.WithTransport].
+func (i *Identity) clientOptions(wrap func(transport) transport) (options []client.Option, err error) {
+	files, err := NewReloader(i.credentials,
+		cmp.Or(i.SecretFile, os.Getenv(SecretFileVariable)),
+		cmp.Or(i.CAFile, os.Getenv(CAFileVariable)),
+		cmp.Or(i.TokenFile, os.Getenv(TokenFileVariable)))
+	if err != nil {
+		return nil, err
+	}
+	first := files.Current()
+	if first.authority != nil {
+		options = append(options, client.WithAuthority(first.authority))
+	}
+	adapt := func(t *http.Transport) http.RoundTripper {
+		if !files.CanChange() {
+			return wrap(t)
+		}
+		return wrap(&renewingTransport{files: files, credentials: first, transport: t})
+	}
+	return append(options, client.WithTransport(adapt), client.WithToken(first.token)), nil
+}
+
+// credentials are what the files and variables of an [Identity] contain at one moment.
+type credentials struct {
+	token string
+	// authority is described at [Identity.Authority].
+	authority []byte
+}
+
+func (i *Identity) credentials() (*credentials, error) {
 	secrets, err := i.Secrets()
 	if err != nil {
 		return nil, err
@@ -76,10 +109,7 @@ func (i *Identity) ClientOptions() (options []client.Option, err error) {
 				file, SecretFileVariable)
 		}
 	}
-	if authority != nil {
-		options = append(options, client.WithAuthority(authority))
-	}
-	return append(options, client.WithToken(token)), nil
+	return &credentials{token: token, authority: authority}, nil
 }
 
 // Authority returns the certificate that identifies the nodes, or nil to trust the same authorities

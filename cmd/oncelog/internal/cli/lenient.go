@@ -7,17 +7,22 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-// Lenient asks the nodes to store usage that a balance can't count. It's for events that a log has accepted before, and that
-// nobody can correct now.
-func Lenient() client.Option {
-	return client.WithTransport(func(t *http.Transport) http.RoundTripper { return lenientTransport{t} })
+// OpenLenient is like [Targets.Open], and asks the nodes to store usage that a balance can't count. It's for events that a
+// log has accepted before, and that nobody can correct now.
+func (t Targets) OpenLenient(options ...client.Option) (*client.Client, error) {
+	return t.open(func(next transport) transport { return lenientTransport{next} }, options)
 }
 
-type lenientTransport struct{ *http.Transport }
+// OpenLenient is [Targets.OpenLenient] with the timeout.
+func (q *ClientOptions) OpenLenient() (*client.Client, error) {
+	return q.open(q.Targets.OpenLenient, nil)
+}
+
+type lenientTransport struct{ transport }
 
 // RoundTrip implements [http.RoundTripper].
 func (t lenientTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Add("Prefer", wire.Lenient)
-	return t.Transport.RoundTrip(r)
+	return t.transport.RoundTrip(r)
 }

@@ -78,7 +78,11 @@ func (t Targets) Shown() []string { return NamesOf(t.URLs(), RedactURL) }
 // Open returns a client for the targets, which waits for nodes that aren't running. The caller must
 // close it.
 func (t Targets) Open(options ...client.Option) (*client.Client, error) {
-	identity, err := t.ClientOptions()
+	return t.open(unwrapped, options)
+}
+
+func (t Targets) open(wrap func(transport) transport, options []client.Option) (*client.Client, error) {
+	identity, err := t.clientOptions(wrap)
 	if err != nil {
 		return nil, err
 	}
@@ -138,10 +142,14 @@ func (q *ClientOptions) Declare(flags *pflag.FlagSet, moreFormats ...string) {
 
 // Open returns a client whose calls fail after the timeout. The caller must close it.
 func (q *ClientOptions) Open(options ...client.Option) (*client.Client, error) {
+	return q.open(q.Targets.Open, options)
+}
+
+func (q *ClientOptions) open(open func(...client.Option) (*client.Client, error), options []client.Option) (*client.Client, error) {
 	if q.Timeout <= 0 {
 		return nil, Usagef("--timeout %s: must be more than 0", q.Timeout)
 	}
-	return q.Targets.Open(append(options, client.WithTimeout(q.Timeout))...)
+	return open(append(options, client.WithTimeout(q.Timeout))...)
 }
 
 // Command makes a command with these flags call ask with its arguments.

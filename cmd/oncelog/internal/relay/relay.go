@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/outbox"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -23,6 +22,8 @@ type Options struct {
 	Table   postgres.Table
 	// Open returns a client for the cluster. The relay calls it again if its token or its authority seems wrong.
 	Open func(...client.Option) (*client.Client, error)
+	// OpenLenient is Open for events that the cluster has accepted before.
+	OpenLenient func(...client.Option) (*client.Client, error)
 	// Targets names the nodes in messages.
 	Targets string
 	// Timeout is how long a node may be silent. It must not exceed [MaxTimeout].
@@ -101,7 +102,7 @@ func (r *Relay) openClients() error {
 	if err != nil {
 		return err
 	}
-	resender, err := r.Open(client.WithoutRetries(), client.WithPatience(r.Timeout), cli.Lenient())
+	resender, err := r.OpenLenient(client.WithoutRetries(), client.WithPatience(r.Timeout))
 	if err != nil {
 		return err
 	}

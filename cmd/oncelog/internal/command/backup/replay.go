@@ -83,7 +83,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	if o.from == "" {
 		return cli.Usagef(`--from is required: the --to of "oncelog backup continuous", such as s3:bucket/oncelog`)
 	}
-	log, err := o.Open(cli.Lenient()) // this client waits for a node that is still starting
+	log, err := o.OpenLenient() // this client waits for a node that is still starting
 	if err != nil {
 		return err
 	}

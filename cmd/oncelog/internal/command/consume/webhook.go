@@ -30,7 +30,7 @@ import (
 // webhook sends events to a URL, following https://www.standardwebhooks.com.
 type webhook struct {
 	url, format string
-	signer      *inbox.Signer
+	signer      *cli.Reloader[*inbox.Signer]
 	http        *http.Client
 	// consumer is the name of the consumer, and origin is its [oncelog.Consumer.Origin].
 	consumer, origin string
@@ -43,11 +43,13 @@ func newWebhook(o *consumeOptions) (*webhook, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.HasSuffix(u.Host, ":") {
 		return nil, cli.Usagef("--to: must be a URL such as https://hooks.example.com/orders")
 	}
-	h := &webhook{url: o.to, format: o.format, signer: new(inbox.Signer)}
+	h := &webhook{url: o.to, format: o.format}
+	load := func() (*inbox.Signer, error) { return new(inbox.Signer), nil }
 	if o.secretFile != "" {
-		if h.signer, err = inbox.NewSigner(o.secretFile); err != nil {
-			return nil, cli.Usagef("--secret-file: %w", err)
-		}
+		load = func() (*inbox.Signer, error) { return inbox.NewSigner(o.secretFile) }
+	}
+	if h.signer, err = cli.NewReloader(load, o.secretFile); err != nil {
+		return nil, cli.Usagef("--secret-file: %w", err)
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = o.concurrency
@@ -84,7 +86,7 @@ func (h *webhook) send(ctx context.Context, e client.Delivery) error {
 	// This sends no header. It tells net/http that it may repeat the request if the receiver has
 	// closed an idle connection in the meantime.
 	r.Header["Idempotency-Key"] = nil
-	h.signer.Sign(r.Header, h.id(&e.Record), time.Now(), body)
+	h.signer.Current().Sign(r.Header, h.id(&e.Record), time.Now(), body)
 	res, err := h.http.Do(r)
 	if err != nil {
 		return h.noResponse(err, connected.Load())
@@ -135,7 +137,7 @@ func (h *webhook) verdict(res *http.Response) error {
 		return nil
 	}
 	err := fmt.Errorf("the receiver answered %d %s", res.StatusCode, http.StatusText(res.StatusCode))
-	pause := min(client.RetryAfter(res.Header), oncelog.MaxRetryPause)
+	pause := client.RetryAfter(res.Header)
 	switch {
 	case res.StatusCode == http.StatusGone:
 		return stopError{fmt.Errorf("%w, which means that it wants no more events; the event was given back. "+

@@ -8,6 +8,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,7 +35,7 @@ func hookTo(t *testing.T, to string) *webhook {
 // A busy receiver pauses the whole worker, and the event isn't to blame.
 func TestABusyReceiverUsesNoAttempt(t *testing.T) {
 	t.Parallel()
-	for after, want := range map[string]time.Duration{"": busyPause, "120": 2 * time.Minute, "99999999": oncelog.MaxRetryPause} {
+	for after, want := range map[string]time.Duration{"": busyPause, "120": 2 * time.Minute, "9999999999": oncelog.MaxRetryPause} {
 		receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", after)
 			w.WriteHeader(http.StatusTooManyRequests)
@@ -175,5 +178,27 @@ func TestWebhookIDs(t *testing.T) {
 	require.Equal(t, "c7f105ef-a083-5f8f-8126-1024543e3d20", first, "a new version of the program must not change it")
 	for _, other := range []string{id(two, "order", "1", 7), id(one, "order1", "", 7), id(one, "orde", "r1", 7), id(one, "order", "2", 7)} {
 		require.NotEqual(t, first, other)
+	}
+}
+
+func TestAWebhookIsSignedWithTheCurrentSecrets(t *testing.T) {
+	t.Parallel()
+	signatures := make(chan int, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		signatures <- len(strings.Fields(r.Header.Get("Webhook-Signature")))
+	}))
+	defer receiver.Close()
+	file := filepath.Join(t.TempDir(), "hook.key")
+	require.NoError(t, os.WriteFile(file, []byte("whsec_b2xk\n"), 0o600))
+	h, err := newWebhook(&consumeOptions{to: receiver.URL, secretFile: file})
+	require.NoError(t, err)
+	defer h.http.CloseIdleConnections()
+	for _, step := range []struct {
+		text string
+		want int
+	}{{"whsec_b2xk\n", 1}, {"whsec_b2xk\nwhsec_bmV3\n", 2}, {"", 2}, {"no secret!", 2}, {"whsec_bmV3\n", 1}} {
+		require.NoError(t, os.WriteFile(file, []byte(step.text), 0o600))
+		require.NoError(t, h.send(t.Context(), clitest.Delivery()))
+		require.Equal(t, step.want, <-signatures, step.text)
 	}
 }

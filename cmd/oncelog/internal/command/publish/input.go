@@ -316,11 +316,10 @@ func (p *publication) connect(ctx context.Context) (*client.Client, error) {
 	if err := p.Targets.CheckRunning(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
-	var options []client.Option
 	if p.isCopy {
-		options = append(options, cli.Lenient())
+		return p.Targets.OpenLenient()
 	}
-	return p.Targets.Open(options...)
+	return p.Targets.Open()
 }
 
 const (

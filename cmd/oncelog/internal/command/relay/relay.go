@@ -78,7 +78,8 @@ func (o *options) run(ctx context.Context, c *console.Console) error {
 		c.Say("--timeout is limited to %s, because a transaction stays open during a request", relay.MaxTimeout)
 	}
 	r, err := relay.New(relay.Options{
-		Address: address, Table: table, Open: o.targets.Open, Targets: strings.Join(o.targets.Shown(), ", "),
+		Address: address, Table: table, Open: o.targets.Open, OpenLenient: o.targets.OpenLenient,
+		Targets: strings.Join(o.targets.Shown(), ", "),
 		Timeout: min(o.timeout, relay.MaxTimeout), Keep: o.keep, NewLog: o.newLog, Say: c.Say,
 	})
 	if err != nil {

@@ -322,6 +322,7 @@ func clientCalls() [][]any {
 		{"Refund", oncelog.Refund{Key: key, To: "back", DryRun: true}},
 		{"RefundBatch", oncelog.RefundBatch{Keys: []oncelog.Key{key, {}}, To: "back", DryRun: true}},
 		{"Consumer", "mailer", settings},
+		{"Consumer", "mailer", settings, client.ChangeTopics()},
 		{"Consumer", "mailer", special},
 		{"Consumer", "mailer", oncelog.ConsumerSettings{}},
 		{"Consumers"},

@@ -182,6 +182,7 @@ func respond(t *testing.T, h http.Handler, token, method, target, body string, h
 	r.Header.Set("X-Hub-Signature-256", "sha256="+hex.EncodeToString(signature.Sum(nil)))
 	r.Header.Set("X-GitHub-Delivery", "d1")
 	r.Header.Set("X-GitHub-Event", "push")
+	r.Header.Set("Oncelog-Change-Topics", "true")
 	for _, header := range headers {
 		name, value, _ := strings.Cut(header, ":")
 		r.Header.Set(name, strings.TrimSpace(value))

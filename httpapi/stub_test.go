@@ -196,6 +196,8 @@ func describe(value any) string {
 		return "[" + strings.Join(parts, " ") + "]"
 	case reflect.String:
 		return fmt.Sprintf("%q", value)
+	case reflect.Func:
+		return fmt.Sprintf("%T", value)
 	default:
 		return fmt.Sprint(value)
 	}

@@ -426,7 +426,7 @@ func TestTheAuditListsChangesButNoRoutineWork(t *testing.T) {
 		{"DELETE /schemas?topic=a", "", "schema removed a"},
 		{"DELETE /retention?topic=a", "", "retention removed a"},
 		{"PUT /consumers/mailer", `{"where":["name=alice"]}`, "consumer made mailer"},
-		{"PUT /consumers/mailer", `{"topics":["a"]}`, "the consumer gets other events mailer"},
+		{"PUT /consumers/mailer", `{"where":[]}`, "the consumer gets other events mailer"},
 		{"POST /consumers/mailer/seek", `{"after":0}`, "consumer moved mailer"},
 		{"DELETE /consumers/mailer", "", "consumer removed mailer"},
 		{"PUT /meters/calls", `{"topics":["a"],"where":["name=alice"],"window":"day"}`, "meter created calls"},

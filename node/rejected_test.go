@@ -52,7 +52,7 @@ func TestARejectedRequestRaisesNoFormat(t *testing.T) {
 	c.wantRejected("PUT /meters/m", `{"topics":["a"],"sum":"n","grants":"usage"}`, 409, "already had events")
 
 	c.want("PUT /consumers/c", `{"topics":["a"]}`, 201)
-	c.wantRejected("PUT /consumers/c", `{"lanes":2,"where":["n>1"]}`, 409)
+	c.wantRejected("PUT /consumers/c\nOncelog-Change-Topics: true", `{"lanes":2,"where":["n>1"]}`, 409, "fixed")
 	c.wantRejected("PUT /consumers/c", `{"lanes":2,"delay_seconds":1}`, 409)
 	c.wantRejected("POST /consumers/c/dead/retry", `{"all":true}`, 200, `"retried":0`)
 	c.wantRejected("POST /consumers/c/resume", "", 200)

@@ -399,6 +399,32 @@ func TestAClaimThatCannotShrinkContinuesNextToItsSlowJob(t *testing.T) {
 	})
 }
 
+// Such a claim can't shrink either, but a pause must stop it.
+func TestAPauseStopsAClaimOfRetriedLetters(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := newTeam(t, oncelog.ConsumerSettings{}, 16, 1, 3*ms)
+		failing := tm.start(func(context.Context, *teamWorker, client.Delivery) error { return oncelog.GiveUp(errors.New("down")) })
+		time.Sleep(time.Minute)
+		require.NoError(t, failing.stop())
+		retried, err := tm.RetryDeadLetters(t.Context(), "c", nil)
+		require.NoError(t, err)
+		require.EqualValues(t, 16, retried.Count)
+
+		var jobs starts
+		tm.start(jobs.taking(always(1900*ms)), client.Concurrency(2))
+		time.Sleep(100 * ms)
+		_, err = tm.PauseConsumer(t.Context(), "c", true)
+		require.NoError(t, err)
+		late := time.Now().Add(2 * time.Second)
+		time.Sleep(time.Minute)
+		require.Empty(t, jobs.since(late))
+		_, err = tm.PauseConsumer(t.Context(), "c", false)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.Len(t, jobs.since(tm.begun), 16)
+	})
+}
+
 // The node has no lane to take back, which doesn't mean that it's unable to.
 func TestAClaimDoesNotReturnToLanesThatWereErased(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -29,7 +29,8 @@ func NewConsumersCommand(c *console.Console) *cobra.Command {
 		Short: "Show and manage consumers",
 		Long: `Show the consumers. The table shows how many events each consumer still has to
 process, how long the oldest of these events has waited, how long ago an event
-was last done, and how many events are dead letters or keep failing.
+was last done, and how many events are dead letters or keep failing. If a
+handler has postponed events, the table counts them too.
 
 To create a consumer, run "oncelog consume".`,
 		Example: `  oncelog consumers
@@ -55,13 +56,21 @@ func showConsumers(c *console.Console, output string, consumers []oncelog.Consum
 		c.Print(`There are no consumers. "oncelog consume NAME" creates one.`)
 		return nil
 	}
-	t := c.NewTable("name", "to do", "oldest", "last done", "dead", "failing", "topics")
+	// The column of postponed events would leave little room for the topics, so it's only there if it's needed.
+	anyPostponed := slices.ContainsFunc(consumers, func(s oncelog.Consumer) bool { return s.Postponed > 0 })
+	row := func(cells ...any) []any {
+		if anyPostponed {
+			return cells
+		}
+		return slices.Delete(cells, len(cells)-2, len(cells)-1)
+	}
+	t := c.NewTable(row("name", "to do", "oldest", "last done", "dead", "failing", "postponed", "topics")...)
 	for i := range consumers {
 		s := &consumers[i]
-		t.AppendRow([]any{
+		t.AppendRow(row(
 			s.Name, lagText(s.Lag), waitText(s.Oldest), agoText(s.LastDone),
-			alarming(c, s.Dead), alarming(c, s.Failing), topicsText(s.Topics),
-		})
+			alarming(c, s.Dead), alarming(c, s.Failing), console.Number(s.Postponed).String(), topicsText(s.Topics),
+		))
 	}
 	t.Render()
 	for i := range consumers {
@@ -122,15 +131,18 @@ func lagEvents(lag uint64) string {
 	return lagText(lag) + " events"
 }
 
-// hasWork reports whether a consumer may have events to do, now or later.
-func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || s.LagIsPartial || !s.NextDue.IsZero() }
+// hasWork reports whether a consumer may have events to do, now or after its delay. Postponed events don't count.
+func hasWork(s *oncelog.Consumer) bool { return s.Lag > 0 || s.LagIsPartial || hasDelayed(s) }
+
+// hasDelayed reports whether events may be waiting for a consumer's delay. NextDue can also be a postponed event's date.
+func hasDelayed(s *oncelog.Consumer) bool { return s.Delay > 0 && !s.NextDue.IsZero() }
 
 // workText names these events. Nodes don't count events that aren't due.
 func workText(s *oncelog.Consumer) string {
 	switch {
 	case s.LagIsPartial:
 		return "uncounted events"
-	case s.NextDue.IsZero():
+	case !hasDelayed(s):
 		return lagEvents(s.Lag)
 	case s.Lag == 0:
 		return "delayed events"
@@ -192,6 +204,9 @@ func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error 
 	t.AppendRow([]any{"done up to", s.Done})
 	t.AppendRow([]any{"to do", lagText(s.Lag)})
 	t.AppendRow([]any{"oldest", waitText(s.Oldest)})
+	if s.Postponed > 0 {
+		t.AppendRow([]any{"postponed", console.Number(s.Postponed)})
+	}
 	if !s.NextDue.IsZero() {
 		t.AppendRow([]any{"next due", dueText(s)})
 	}
@@ -259,7 +274,7 @@ func printFailures(c *console.Console, s *oncelog.Consumer) {
 			console.Number(s.Failing), len(s.Failures))
 	}
 	if !slices.ContainsFunc(s.Failures, func(f oncelog.FailingEvent) bool { return f.Attempts > 0 }) {
-		which = "These former dead letters are waiting for a worker"
+		which = "These retried or postponed events are waiting for a worker"
 	}
 	c.Print("\n%s:\n", which)
 	t := c.NewTable("id", "attempts", "next attempt", "holds up", "reason")

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/internal/shellwords"
 )
 
@@ -68,17 +69,23 @@ func showDead(ctx context.Context, c *console.Console, output string, log *clien
 
 func newConsumersDeadRemove(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
-	return consumerCommand(&q, &cobra.Command{
-		Use:   "remove NAME ID...",
-		Short: "Remove dead letters, or skip events that keep failing",
-		Long: `Remove dead letters, or skip events that keep failing.
+	var all bool
+	cmd := consumerCommand(&q, &cobra.Command{
+		Use:   "remove NAME ID...|--all",
+		Short: "Remove dead letters, or drop failing or postponed events",
+		Long: `Remove dead letters, or drop events that keep failing or are postponed.
 
-The consumer doesn't retry these events any more. They stay in the log.`,
-		Example: `  oncelog consumers dead remove mailer 54107 54113`,
+The consumer doesn't deliver these events again. They stay in the log.
+--all only removes dead letters.`,
+		Example: `  oncelog consumers dead remove mailer 54107 54113
+  oncelog consumers dead remove mailer --all`,
 	}, func(ctx context.Context, log *client.Client, name string, args []string) error {
-		if len(args) == 0 {
-			return cli.Usagef("give the ids of the events: " +
+		if all == (len(args) > 0) {
+			return cli.Usagef("give the ids of the events, or --all for all dead letters, but not both: " +
 				`"oncelog consumers dead NAME" and "oncelog consumers show NAME" list them`)
+		}
+		if all {
+			return removeAllDead(ctx, c, q.Output, log, name)
 		}
 		ids, err := parseEventIDs(args)
 		if err != nil {
@@ -93,6 +100,20 @@ The consumer doesn't retry these events any more. They stay in the log.`,
 		}
 		return nil
 	})
+	cmd.Flags().BoolVar(&all, "all", false, "remove all dead letters")
+	return cmd
+}
+
+func removeAllDead(ctx context.Context, c *console.Console, output string, log *client.Client, name string) error {
+	removed, err := log.RemoveAllDeadLetters(ctx, name)
+	if err != nil {
+		return err
+	}
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.Encode(wire.Removed{Count: removed}))
+	}
+	c.Print("removed %s of %s", english.Count(removed, "dead letter"), name)
+	return nil
 }
 
 func parseEventIDs(args []string) (ids []uint64, err error) {

@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,18 +20,18 @@ func newConsumersRemove(c *console.Console) *cobra.Command {
 	cmd := consumerCommand(&q, &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a consumer with its position and dead letters",
-		Long: `Remove a consumer with its position and dead letters.
+		Long: `Remove a consumer with its position, dead letters and postponed events.
 
-If the consumer has events to do or dead letters, the command asks first.
-Without a terminal, it then needs --yes.`,
+If the consumer has events to do, postponed or failing events, or dead letters,
+the command asks first. Without a terminal, it then needs --yes.`,
 		Args: cli.MaxArgs(1),
 	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
 		s, err := log.ConsumerState(ctx, name)
 		if err != nil {
 			return err
 		}
-		if hasWork(&s) || s.Dead > 0 {
-			if err := asking.Confirm(ctx, c, removalWarning(&s)); err != nil {
+		if warning := removalWarning(&s); warning != "" {
+			if err := asking.Confirm(ctx, c, warning); err != nil {
 				return err
 			}
 		}
@@ -44,15 +45,26 @@ Without a terminal, it then needs --yes.`,
 	return cmd
 }
 
-// removalWarning names the work that is lost with a consumer.
+// removalWarning names the work that is lost with a consumer, or returns "" if there is none.
 func removalWarning(s *oncelog.Consumer) string {
-	dead := english.Count(s.Dead, "dead letter")
-	if !hasWork(s) {
-		return fmt.Sprintf("This drops the %s of %s.", dead, s.Name)
+	var kept []string
+	if s.Postponed > 0 {
+		kept = append(kept, english.Count(s.Postponed, "postponed event"))
 	}
-	waiting := fmt.Sprintf("This drops the %s that %s still has to do", workText(s), s.Name)
-	if s.Dead == 0 {
-		return waiting + "."
+	if s.Failing > 0 {
+		kept = append(kept, english.Count(s.Failing, "failing event"))
 	}
-	return fmt.Sprintf("%s, and its %s.", waiting, dead)
+	if s.Dead > 0 {
+		kept = append(kept, english.Count(s.Dead, "dead letter"))
+	}
+	others := strings.Join(kept, " and ")
+	switch {
+	case hasWork(s) && others == "":
+		return fmt.Sprintf("This drops the %s that %s still has to do.", workText(s), s.Name)
+	case hasWork(s):
+		return fmt.Sprintf("This drops the %s that %s still has to do, and its %s.", workText(s), s.Name, others)
+	case others != "":
+		return fmt.Sprintf("This drops the %s of %s.", others, s.Name)
+	}
+	return ""
 }

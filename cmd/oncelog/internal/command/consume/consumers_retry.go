@@ -20,11 +20,14 @@ func newConsumersDeadRetry(c *console.Console) *cobra.Command {
 	var all bool
 	cmd := q.Command(&cobra.Command{
 		Use:   "retry NAME ID...|--all",
-		Short: "Give dead letters back to the consumer's workers",
+		Short: "Retry dead letters, or run postponed events now",
 		Long: `Give dead letters back to the consumer's workers, with no attempt used.
+The ID of a postponed event makes it run now. --all only affects dead letters.
 
-They ignore their key's order. Nothing is published, so no other consumer gets
-them again. Repeating the command only affects the events that are dead by then.`,
+If the consumer has a key or one lane, these events wait for their lane, so two
+events of one key never run at the same time. Nothing is published, so no other
+consumer gets them again. If retention has removed the event of a dead letter,
+the letter stays as it is.`,
 		Example: `  oncelog consumers dead retry mailer 54107 54113
   oncelog consumers dead retry mailer --all`,
 		ValidArgsFunction: completeConsumer(&q.Targets),
@@ -43,13 +46,14 @@ them again. Repeating the command only affects the events that are dead by then.
 			return err
 		}
 		if q.Output == cli.OutputJSON {
-			return c.PrintJSON(wire.Encode(oncelog.Retried{Count: retried}))
+			return c.PrintJSON(wire.Encode(retried))
 		}
 		s, err := log.ConsumerState(ctx, name)
 		if err != nil {
 			return err
 		}
-		c.Print("%s retries %s, and has %s left", name, english.Count(retried, "event"), english.Count(s.Dead, "dead letter"))
+		c.Print("%s retries %s, and has %s left", name, english.Count(retried.Count, "event"), english.Count(s.Dead, "dead letter"))
+		printGone(c, name, retried.Gone)
 		printStuck(c, &s)
 		return nil
 	})
@@ -57,24 +61,35 @@ them again. Repeating the command only affects the events that are dead by then.
 	return cmd
 }
 
-// retry retries the dead letters that args name, or all of them, and returns their number.
-func retry(ctx context.Context, log *client.Client, name string, args []string, all bool) (retried uint64, err error) {
+// printGone explains why some dead letters weren't retried.
+func printGone(c *console.Console, name string, gone uint64) {
+	if gone == 0 {
+		return
+	}
+	text := english.Count(gone, "dead letter") + " can't be retried, because retention has removed the events, " +
+		"or the consumer no longer selects them. To see the letters, run:"
+	c.Print("%s\n  oncelog consumers dead %s", c.Paint(console.Orange, c.Wrap(text)), name)
+}
+
+// retry retries the events that args name, or all dead letters.
+func retry(ctx context.Context, log *client.Client, name string, args []string, all bool) (retried oncelog.Retried, err error) {
 	if all == (len(args) > 0) {
-		return 0, cli.Usagef(`give either the ids of the events or --all: "oncelog consumers dead %s" lists them`, name)
+		return retried, cli.Usagef(`give either the ids of the events or --all: "oncelog consumers dead %s" lists them`, name)
 	}
 	if all {
-		return log.RetryAllDeadLetters(ctx, name)
+		return log.Retry(ctx, name, wire.Retry{All: true})
 	}
 	ids, err := parseEventIDs(args)
 	if err != nil {
-		return 0, err
+		return retried, err
 	}
 	for some := range slices.Chunk(ids, oncelog.MaxRetriedLetters) {
-		n, err := log.RetryDeadLetters(ctx, name, some...)
+		part, err := log.Retry(ctx, name, wire.Retry{IDs: some})
 		if err != nil {
 			return retried, err
 		}
-		retried += n
+		retried.Count += part.Count
+		retried.Gone += part.Gone
 	}
 	return retried, nil
 }

@@ -103,3 +103,33 @@ func TestAnUnfinishedCountIsAReasonToAsk(t *testing.T) {
 	require.True(t, hasWork(s))
 	require.Equal(t, "This drops the uncounted events that alerts still has to do.", removalWarning(s))
 }
+
+func TestPostponedEventsAreShownAndProtected(t *testing.T) {
+	t.Parallel()
+	s := oncelog.Consumer{Name: "reminders", Postponed: 10_000_000, NextDue: time.Date(2030, 2, 1, 9, 0, 0, 0, time.UTC)}
+	c, out := newConsole()
+	c.Width = 80
+	require.NoError(t, showConsumers(c, cli.OutputTable, []oncelog.Consumer{s}))
+	require.Equal(t, `name       to do  oldest  last done  dead  failing  postponed   topics
+reminders  0      -       -          0     0        10,000,000  *
+The next event of reminders is due at 2030-02-01T09:00:00Z.
+`, out.String())
+	require.NoError(t, showConsumer(c, cli.OutputTable, &s))
+	require.Regexp(t, `\npostponed +10,000,000\nnext due +2030`, out.String())
+
+	require.False(t, hasWork(&s), "a seek leaves them alone")
+	require.Equal(t, "This drops the 10,000,000 postponed events of reminders.", removalWarning(&s))
+	s.Postponed, s.Failing = 0, 1
+	require.Equal(t, "This drops the 1 failing event of reminders.", removalWarning(&s))
+	s.Failing = 0
+	require.Empty(t, removalWarning(&s))
+}
+
+func TestLettersThatAreGoneAreExplained(t *testing.T) {
+	t.Parallel()
+	c, out := newConsole()
+	printGone(c, "mailer", 0)
+	require.Empty(t, out.String())
+	printGone(c, "mailer", 3)
+	require.Regexp(t, `^3 dead letters can't be retried(?s:.*)\n  oncelog consumers dead mailer\n$`, out.String())
+}

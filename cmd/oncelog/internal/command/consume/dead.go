@@ -63,8 +63,7 @@ func (w *worker) runDead(
 		done.Add(1)
 		return nil
 	}
-	concurrency, onFailure := client.Concurrency(w.concurrency), client.OnFailure(w.sayFailed)
-	if err := consumer.RunDead(ctx, count, concurrency, onFailure); err != nil {
+	if err := consumer.RunDead(ctx, count, w.runOptions()...); err != nil {
 		return err
 	}
 	// ctx may have ended, because someone has pressed Ctrl-C.

@@ -32,7 +32,7 @@ func TestMethodsOfPaths(t *testing.T) {
 		"/consumers/a/claim":    write,
 		"/consumers/a/ack":      write,
 		"/consumers/a/seek":     write,
-		"/consumers/a/dead":     read,
+		"/consumers/a/dead":     "GET, HEAD, DELETE, OPTIONS",
 		"/consumers/a/dead/7":   "DELETE, OPTIONS",
 	} {
 		for _, spelled := range []string{path, path + "/", "//" + strings.ReplaceAll(path[1:], "/", "//") + "//"} {

@@ -116,6 +116,10 @@ func (k *Keeper) progress(ctx context.Context, c *consumer.Consumer, a *wire.Ack
 		k.shelveLongPauses(ctx, c, p.ack.Steps)
 	}
 	if len(a.Postponed) > 0 {
+		// A leader of an earlier version doesn't refuse the kind, so the proposal would be retried until it times out.
+		if err := k.CheckKind(ctx, raftfsm.KindPostponed); err != nil {
+			return p, err
+		}
 		p.ack.Postponed, err = k.postponements(ctx, a, p.settled)
 	}
 	return p, err

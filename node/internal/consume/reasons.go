@@ -41,10 +41,16 @@ func (k *Keeper) clearReasonsOf(ctx context.Context, c *consumer.Consumer) error
 	slices.Sort(ids)
 	for some := range slices.Chunk(slices.Compact(ids), consumer.MaxCleared) {
 		request, err := k.planClear(ctx, c.Name, some)
-		if err == nil && len(request.Failures) > 0 {
-			_, err = k.propose(ctx, c.Name, raftfsm.NewClearReasons(request))
-		}
 		if err != nil {
+			return err
+		}
+		if len(request.Failures) == 0 {
+			continue
+		}
+		if err := k.CheckKind(ctx, raftfsm.KindPostponed); err != nil {
+			return err
+		}
+		if _, err := k.propose(ctx, c.Name, raftfsm.NewClearReasons(request)); err != nil {
 			return err
 		}
 	}

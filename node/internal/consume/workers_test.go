@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/internal/sleep"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // These are fixed scenes with real Go workers. TestWorkersKeepTheirBounds has random ones.
@@ -422,6 +424,25 @@ func TestAPauseStopsAClaimOfRetriedLetters(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 		require.Len(t, jobs.since(tm.begun), 16)
+	})
+}
+
+// The node must refuse on its own, because the leader may be the node that is too old.
+func TestAWorkerFailsAnEventThatItsClusterCannotPostpone(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a")
+		tm.CheckKind = func(context.Context, raftfsm.Kind) error {
+			return fmt.Errorf("%w: node n1 runs an earlier version; upgrade it", oncelog.ErrNotReady)
+		}
+		w := tm.start(func(context.Context, *teamWorker, client.Delivery) error {
+			return oncelog.Postpone(time.Now().Add(time.Hour))
+		})
+		time.Sleep(10 * time.Second)
+		require.NoError(t, w.stop())
+		state := tm.state()
+		require.Zero(t, state.Postponed)
+		require.Len(t, state.Failures, 1)
+		require.Contains(t, state.Failures[0].Reason, "upgrade all nodes")
 	})
 }
 

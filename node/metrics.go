@@ -124,6 +124,8 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 			float64(c.Dead), "consumer", c.Name)
 		s.Gauge("oncelog_consumer_failing_events", "Events that failed and that a consumer keeps retrying.",
 			float64(c.Failing), "consumer", c.Name)
+		s.Gauge("oncelog_consumer_postponed_events", "Events that wait for the date that a consumer's handler has chosen.",
+			float64(c.Postponed), "consumer", c.Name)
 		s.Truth("oncelog_consumer_blocked",
 			"1 while a consumer hands out no events because of dead letters or retention, else 0.",
 			c.Blocked != "", "consumer", c.Name)

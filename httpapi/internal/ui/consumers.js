@@ -81,7 +81,7 @@ function listItem(c) {
   return h('li', {}, h('a', { href: linkTo({ view: 'consumers', name: c.name }), 'aria-current': c.name === watched && 'true' },
     h('b', {}, c.name),
     h('span', { class: care && 'care' }, word),
-    h('small', {}, `lag ${lagText(c.lag)}`, c.dead > 0 && `, ${several(c.dead, 'dead letter')}`)));
+    h('small', {}, `lag ${lagText(c.lag)}`, c.postponed > 0 && `, ${whole(c.postponed)} postponed`, c.dead > 0 && `, ${several(c.dead, 'dead letter')}`)));
 }
 
 const noConsumers = () => h('div', { class: 'notice' },
@@ -100,6 +100,7 @@ function overview(c) {
       figure('Lag, in events', lagText(c.lag)),
       figure('Oldest event', c.oldest ? ago(c.oldest) : '–'),
       figure('Last done', c.last_done_at ? ago(c.last_done_at) : '–'),
+      c.postponed > 0 && figure('Postponed', whole(c.postponed)),
       figure('Failing', whole(c.failing)),
       figure('Dead letters', whole(c.dead))),
     facts({
@@ -167,9 +168,10 @@ function deadLetters({ name, dead: count }) {
 
 function retryButton(name, selection, verb, label) {
   const act = async () => {
-    await post(`consumers/${name}/dead/retry`, JSON.stringify(selection));
+    const { gone } = await (await post(`consumers/${name}/dead/retry`, JSON.stringify(selection))).json();
     dead.letters = [];
     if (watched === name) watch();
+    if (gone) throw new Error(`${several(gone, 'dead letter')} can't be retried, because retention has removed the events, or the consumer no longer selects them.`);
   };
   const click = () => confirm({ question: `${label}?`, consequence: 'Its workers get the events again, with no attempt used, and in any order.', verb, act });
   return h('button', { type: 'button', 'aria-label': label, click }, verb);

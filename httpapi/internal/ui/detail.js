@@ -7,6 +7,7 @@ import { copy } from './dialogs.js';
 import { $, facts, h, popOver, put } from './dom.js';
 import { conditions, fieldAt, ownFields } from './fields.js';
 import { shorten, whole } from './format.js';
+import { watchJobs } from './jobs.js';
 import { isClosing, isNumeric, isOpening, parts } from './json.js';
 import { toMeasure } from './query.js';
 
@@ -36,20 +37,22 @@ export function showEvent(id) {
   put($('event-title'), /^\d{1,15}$/.test(id) ? `Event ${whole(id)}` : 'Event');
   body.replaceChildren(h('p', { class: 'none' }, 'Loading …'));
   if (!panel.open) panel.showModal();
-  loading.run(async (signal) => draw(await (await request(`events/${encodeURIComponent(id)}`, {}, { signal })).text()),
+  loading.run(async (signal) => draw(await (await request(`events/${encodeURIComponent(id)}`, {}, { signal })).text(), signal),
     (error) => body.replaceChildren(h('p', { class: 'care' }, error.status === 404 ? 'There is no such event.' : error.message)));
 }
 
-function draw(json) {
+function draw(json, signal) {
   const event = JSON.parse(json); // only for the fields outside the payload, which has rounded numbers
-  const lines = h('div', { class: 'payload' });
+  const lines = h('div', { class: 'payload' }), jobs = h('section', { class: 'jobs' });
   const own = ownFields.map((field) => [field, valueButton(event, field, JSON.stringify(event[field]), event[field])]);
   body.replaceChildren(
     facts({ ...Object.fromEntries(own), timestamp: event.timestamp, processed_at: event.processed_at }),
+    jobs,
     h('header', {}, h('h3', {}, 'Payload'), h('button', { type: 'button', class: 'quiet', click: (e) => copy(e.target, json) }, 'Copy event as JSON')),
     lines,
     h('p', { class: 'none' }, 'Click a value to filter or group by it.'));
   drawLines(lines, event, payloadParts(json));
+  watchJobs(jobs, event, signal).catch((error) => jobs.replaceChildren(h('p', { class: 'none' }, `The consumers' states are missing: ${error.message}`)));
 }
 
 function* payloadParts(json) {

@@ -22,10 +22,12 @@ import (
 // NewGetCommand returns the command "oncelog get".
 func NewGetCommand(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
+	var onlyJobs bool
 	cmd := q.Command(&cobra.Command{
 		Use:   "get ID | TOPIC EVENT_ID | TOPIC/EVENT_ID",
 		Short: "Show one event",
-		Long: `Show one event with its complete payload.
+		Long: `Show one event with its complete payload, and what each consumer has done with
+it. In JSON, you get the event, or with --jobs, the consumers' states.
 
 ID is the event's position in the log. You can also name the event by its topic
 and event_id, or as "oncelog tail" prints them, with a slash. If one of them
@@ -34,6 +36,7 @@ starts with a dash, put -- before the topic.`,
   oncelog get order A1
   oncelog get order/A1
   oncelog get order A1 --output json
+  oncelog get order A1 --jobs --output json
   oncelog get -- order -A1`,
 		Args:              cli.MaxArgs(2),
 		ValidArgsFunction: cli.OnlyFirst(cli.Completion(&q.Targets, cli.TopicNames), cobra.ShellCompDirectiveNoFileComp),
@@ -46,8 +49,16 @@ starts with a dash, put -- before the topic.`,
 		if err != nil {
 			return err
 		}
-		return showEvent(c, q.Output, &r)
+		if onlyJobs {
+			return showOnlyJobs(ctx, c, q.Output, log, &r)
+		}
+		if err := showEvent(c, q.Output, &r); err != nil || q.Output == cli.OutputJSON {
+			return err
+		}
+		appendJobs(ctx, c, log, &r)
+		return nil
 	})
+	cmd.Flags().BoolVar(&onlyJobs, "jobs", false, "only show what each consumer has done with the event")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w; if it is the event_id, put -- before the topic", cli.FlagError(cmd, err))
 	})

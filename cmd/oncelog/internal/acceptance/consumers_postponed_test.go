@@ -67,3 +67,79 @@ func TestOutdatedTopicsDoNotNarrowAConsumer(t *testing.T) {
 	require.Equal(t, old.Topics, changed.Topics)
 	good(t, "", "apply", saveDefinitions(t, "[consumer.mailer]\ntopic = [\"invoice\"]\n"), "--allow-loss", "--targets="+url)
 }
+
+// failFirst lets a new consumer's first attempts at some events end with errors.
+func failFirst(t *testing.T, log *client.Client, name string, results map[uint64]error) {
+	t.Helper()
+	consumer, err := log.Consumer(t.Context(), name, oncelog.ConsumerSettings{})
+	require.NoError(t, err)
+	consumer.Warn = func(error) {}
+	for claim, err := range consumer.Claims(t.Context(), 0) {
+		require.NoError(t, err)
+		for id, result := range results {
+			claim.Fail(id, result)
+		}
+		claim.Done()
+		break
+	}
+}
+
+func TestGetShowsWhatEachConsumerHasDone(t *testing.T) {
+	t.Parallel()
+	url, log := startNode(t)
+	run := commandsAt(t, url)
+	run(`publish --topic order --event-id A1 {"total":5}`)
+	require.Contains(t, run("get 1 --jobs").err, "no consumer selects event 1")
+	require.JSONEq(t, "[]", run("get 1 --jobs --json").out)
+	event := run("get 1 --json").out
+
+	failFirst(t, log, "mail", map[uint64]error{1: oncelog.GiveUp(errors.New("no \x1b[2J address"))})
+	failFirst(t, log, "remind", map[uint64]error{1: oncelog.Postpone(time.Date(2200, 2, 1, 9, 0, 0, 0, time.UTC))})
+	failFirst(t, log, "ship", nil)
+	for name, settings := range map[string]oncelog.ConsumerSettings{
+		"audit": {}, "large": {Where: []string{"total>100"}}, "refunds": {Topics: []string{"refund"}},
+	} {
+		_, err := log.Consumer(t.Context(), name, settings)
+		require.NoError(t, err)
+	}
+	shown := run("get order A1")
+	require.Empty(t, shown.err)
+	require.Regexp(t, `}
+
+consumer  state      due                   failed
+audit     waiting
+mail      dead                             1 attempt
+remind    postponed  2200-02-01T09:00:00Z
+ship      done
+
+mail: no [^\x1b]* address
+$`, shown.out)
+	require.Equal(t, event, run("get 1 --json").out)
+	require.JSONEq(t, `[
+		{"consumer": "audit", "id": 1, "state": "waiting", "attempts": 0},
+		{"consumer": "mail", "id": 1, "state": "dead", "attempts": 1, "reason": "no \u001b[2J address"},
+		{"consumer": "remind", "id": 1, "state": "postponed", "attempts": 0, "due_at": "2200-02-01T09:00:00Z"},
+		{"consumer": "ship", "id": 1, "state": "done", "attempts": 0}]`, run("get 1 --jobs --json").out)
+}
+
+func TestErasingACustomerCoversEventsThatRetentionHasRemoved(t *testing.T) {
+	t.Parallel()
+	url, log := startNode(t)
+	run := commandsAt(t, url)
+	run(`publish --topic order {"customer":"acme"}`)
+	run(`publish --topic order {"customer":"bolt"}`)
+	failFirst(t, log, "mail", map[uint64]error{1: oncelog.GiveUp(errors.New("ann@acme.example has bounced"))})
+	const erase = "erase --where customer=acme --meters --yes --wait"
+	require.NotContains(t, run(erase+" --dry-run").out, "retention")
+	run("retention set order --max-events 1 --yes")
+	await(t, cli.ExitFailed, "retention", "get", "1", "--targets="+url)
+	require.Contains(t, run("consumers dead mail").out, "ann@")
+
+	erased := run(erase)
+	require.Equal(t, cli.ExitGood, erased.status, erased.err)
+	require.Contains(t, erased.out, "the remains of all events")
+	require.NotContains(t, run("consumers dead mail").out, "ann@")
+	state, err := log.ConsumerState(t.Context(), "mail")
+	require.NoError(t, err)
+	require.Equal(t, 1, state.Dead, "the job was never done")
+}

@@ -32,6 +32,8 @@ type eraseOptions struct {
 	rows []meterRows
 	// activity is only collected for --meters.
 	activity activity
+	// reasonsLeft has the consumers for whose sake --meters leaves the remains of removed events alone.
+	reasonsLeft []string
 }
 
 // erasedKey is what to keep of an event, to erase it again after a restore.
@@ -84,7 +86,7 @@ and credit in these rows, and frees what open holds reserve there.`,
 		"purge what the files still contain of events that retention has removed")
 	flags.BoolVar(&o.erasure.Refused, "refused", false, "purge the payloads of all holds and refused events, too")
 	flags.BoolVar(&o.meters, "meters", false,
-		"also forget the rows that --where selects, in every meter that groups by its fields; implies --refused")
+		"also forget the rows that --where selects, in every meter that groups by its fields; implies --refused and --expired")
 	flags.StringVar(&o.erasure.Reason, "reason", "", cli.ReasonHelp)
 	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the events")
 	cli.CompleteTopics(cmd, &o.Targets)
@@ -129,6 +131,11 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	if err := o.preview(o.StartWarning(ctx, c), c, log); err != nil {
 		return err
 	}
+	if o.meters { // Retention may have removed events during the preview, so this comes after it.
+		if err := o.includeRemains(ctx, log); err != nil {
+			return err
+		}
+	}
 	if o.DryRun {
 		o.SayIfDoubtful(c)
 		for _, sentence := range o.activity.sentences(time.Now()) {
@@ -140,6 +147,8 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	if err != nil {
 		return err
 	}
+	erased.ReasonsLeft = append(erased.ReasonsLeft, o.reasonsLeft...)
+	sayWhatIsLeft(c, erased.ReasonsLeft)
 	if o.wait {
 		if err := cli.AwaitPurge(ctx, c, log, erased.Pending); err != nil {
 			return fmt.Errorf("erased %s, but files may still contain them: %w", o.subject(erased.Count), err)
@@ -150,6 +159,7 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	case o.Output == cli.OutputJSON && o.meters:
 		return console.WriteJSON(c.Out, map[string]any{
 			"erased": erased.Count, "pending": append([]string{}, erased.Pending...), "meters": append([]meterRows{}, o.rows...),
+			"reasons_left": append([]string{}, erased.ReasonsLeft...),
 		})
 	case o.Output == cli.OutputJSON:
 		return c.PrintJSON(wire.Encode(erased))
@@ -194,13 +204,13 @@ func (o *eraseOptions) subject(events uint64) string {
 	if events > 0 || o.meters || !o.erasure.Expired && !o.erasure.Refused {
 		parts = append(parts, english.Count(events, "event"))
 	}
-	if o.erasure.Expired {
-		parts = append(parts, "the remains of all events that retention has removed")
-	}
 	if o.meters {
 		parts = append(parts, o.rowsText())
 	} else if o.erasure.Refused {
 		parts = append(parts, "the payloads of all holds and refused events")
+	}
+	if o.erasure.Expired {
+		parts = append(parts, "the remains of all events that retention has removed")
 	}
 	return strings.Join(parts, " and ")
 }
@@ -334,7 +344,9 @@ func eraseAll(
 		if err != nil {
 			return total, err
 		}
-		total = oncelog.Erased{Count: total.Count + erased.Count, Pending: erased.Pending}
+		total.Count += erased.Count
+		total.Pending = erased.Pending
+		total.ReasonsLeft = append(total.ReasonsLeft, erased.ReasonsLeft...)
 		done += len(e.IDs)
 		if done == len(all) {
 			return total, nil

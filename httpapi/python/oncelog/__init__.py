@@ -11,9 +11,10 @@ AsyncClient has the same calls for asyncio.
 from . import testing
 from ._blocking import Client, Hold
 from ._client import AsyncClient
+from ._consumers import Consumer, Job
 from ._errors import (
-    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, GiveUp, Invalid, OverLimit, RetryAfter, Trimmed,
-    Unauthorized, Unavailable,
+    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, GiveUp, Invalid, OverLimit, Postpone, RetryAfter,
+    Trimmed, Unauthorized, Unavailable,
 )
 from ._events import Event
 from ._hold import AsyncHold
@@ -38,6 +39,7 @@ __all__ = [
     "AsyncHold",
     "Client",
     "Conflict",
+    "Consumer",
     "CursorAhead",
     "Error",
     "Event",
@@ -47,6 +49,7 @@ __all__ = [
     "HistoryLine",
     "Hold",
     "Invalid",
+    "Job",
     "MeterPreview",
     "Notice",
     "OverLimit",
@@ -55,6 +58,7 @@ __all__ = [
     "PartialHistoryLine",
     "Period",
     "PeriodUsage",
+    "Postpone",
     "Receipt",
     "RefundReceipt",
     "RetryAfter",
@@ -75,5 +79,5 @@ __all__ = [
 ]
 
 # Tracebacks and pickles then say oncelog.OverLimit, without the private module.
-for _error in (GiveUp, RetryAfter, Error, *Error.__subclasses__(), *Invalid.__subclasses__()):
+for _error in (GiveUp, Postpone, RetryAfter, Error, *Error.__subclasses__(), *Invalid.__subclasses__()):
     _error.__module__ = __name__

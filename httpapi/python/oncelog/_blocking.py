@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._client import AsyncClient
+from ._consumers import Consumer, Job
 from ._events import Event
 from ._hold import AsyncHold
 from ._meters import MeterPreview
@@ -206,16 +207,34 @@ class Client:
 
     def consume(
         self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,
-        **settings: Unpack[ConsumerSettings],
+        timeout: float | None = None, change_topics: bool = False, **settings: Unpack[ConsumerSettings],
     ) -> None:
         """Call `handle` for one event of a consumer after the other, until the Event `stop` is set.
 
         If `handle` raises an exception, the event is retried later. RetryAfter sets the pause before that,
-        and GiveUp makes the event a dead letter instead. The settings are those of
-        PUT /consumers/{name}, such as topics=["order"]. Once it has started, a worker outlasts any outage.
-        With create=False, it takes no settings, and waits until the consumer exists.
+        and GiveUp makes the event a dead letter instead. Postpone asks for the event again at a date.
+        Once it has started, a worker outlasts any outage.
+
+        With `timeout`, an attempt fails after that many seconds. `handle` then runs in another thread, which the
+        worker abandons at the limit.
+
+        The settings are those of PUT /consumers/{name}, such as topics=["order"]. If the consumer would lose
+        events with them, the call raises Invalid, unless you pass change_topics=True. With create=False, a worker
+        takes no settings, and waits until the consumer exists.
         """
-        run(self._client.consume(name, handle, stop=stop, create=create, **settings))
+        run(self._client.consume(
+            name, handle, stop=stop, create=create, timeout=timeout, change_topics=change_topics, **settings))
+
+    def consumer(self, name: str) -> Consumer:
+        """Read a consumer's settings and state, such as `lag`, `postponed`, `failing` and `dead`."""
+        return run(self._client.consumer(name))
+
+    def job(self, name: str, id: int) -> Job:
+        """Read what a consumer has done with the event at the position `id`.
+
+        Raises Invalid if the consumer doesn't select that event.
+        """
+        return run(self._client.job(name, id))
 
     def close(self) -> None:
         """Close the connections. That's optional."""

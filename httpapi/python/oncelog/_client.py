@@ -10,7 +10,9 @@ from urllib.parse import quote
 import httpx
 
 from . import _events, _queries, _settings
+from ._consumers import Consumer, Job, consumer_path, read_consumer, read_job
 from ._events import Event, complete, encode
+from ._handler import Handler
 from ._hold import AsyncHold, PendingHold
 from ._json import loads
 from ._meters import MeterPreview, read_preview
@@ -176,14 +178,22 @@ class AsyncClient:
 
     async def consume(
         self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, create: bool = True,
-        **settings: Unpack[ConsumerSettings],
+        timeout: float | None = None, change_topics: bool = False, **settings: Unpack[ConsumerSettings],
     ) -> None:
         """`handle` can be a coroutine function. Cancelling the task gives the remaining events back."""
         body: dict[str, Any] = dict(settings)
         for setting, convert in (("topics", names), ("where", conditions)):
             if body.get(setting) is not None:
                 body[setting] = convert(body[setting])
-        await Worker(self._nodes, name, handle, stop).run(body, create)
+        handler = Handler(handle, timeout, self._nodes.runtime)
+        await Worker(self._nodes, name, handler, stop).run(body, create, change_topics)
+
+    async def consumer(self, name: str) -> Consumer:
+        return await Call(self._nodes, "GET", consumer_path(name)).run(read_consumer)
+
+    async def job(self, name: str, id: int) -> Job:
+        path = f"{consumer_path(name)}/events/{quote(str(id), safe='')}"
+        return await Call(self._nodes, "GET", path).run(read_job)
 
     async def close(self) -> None:
         """Wait for the settlements in progress, and close the connections. Call it before the event loop ends."""

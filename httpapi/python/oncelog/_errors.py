@@ -1,14 +1,16 @@
 from __future__ import annotations
 
-import math
-from datetime import datetime
+from datetime import datetime, timezone
 from decimal import Decimal
 from typing import Any
 
 from ._json import decimals, moment, moments
+from ._pauses import pause_of
 from ._receipt import Receipt
 
-_MAX_PAUSE = 24 * 60 * 60  # seconds
+# A node rejects a whole ack if one of its dates is out of range.
+_FIRST_DATE = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_LAST_DATE = datetime(9999, 12, 31, tzinfo=timezone.utc)
 
 
 class Error(Exception):
@@ -121,16 +123,39 @@ class RetryAfter(Exception):
     """Raise this in a handler of consume to set the pause before its event's next attempt.
 
     The event uses an attempt. The pause is rounded up to whole seconds, and is at most a day.
-    seconds can also be the text of a number, as in a Retry-After header.
+    seconds can also be a Retry-After header, with a number or a date. If it's None or malformed, the usual
+    pause applies.
     """
 
-    def __init__(self, reason: str, seconds: float | str) -> None:
+    def __init__(self, reason: str, seconds: float | str | None) -> None:
         super().__init__(reason)
-        self.seconds = math.ceil(min(max(float(seconds), 0), _MAX_PAUSE))
+        self.seconds = pause_of(seconds)
 
     def __reduce__(self) -> tuple[Any, ...]:
         # The default leaves out seconds, so a job in a process pool couldn't raise this.
         return type(self), (*self.args, self.seconds), self.__dict__
+
+
+class Postpone(Exception):
+    """Raise this in a handler of consume to get its event again at a date, which must have a time zone.
+
+    That uses no attempt. The event leaves its lane, so later events with its key don't wait for it.
+    """
+
+    def __init__(self, until: datetime) -> None:
+        if not isinstance(until, datetime):
+            raise Invalid(f"Postpone needs a datetime with a time zone, not {type(until).__name__}")
+        if until.utcoffset() is None:
+            raise Invalid(f"can't postpone until {until}, which has no time zone: set tzinfo")
+        super().__init__(until)
+        self.until = min(max(until, _FIRST_DATE), _LAST_DATE).astimezone(timezone.utc)
+
+
+def needs_upgrade(problem: dict[str, Any]) -> bool:
+    """Report whether a node is too old for a request, or says that another node may be."""
+    if problem.get("code") == "not_ready":  # A node that is starting has this code too.
+        return "runs an earlier version" in problem["detail"] or "the version of node" in problem["detail"]
+    return any(field["detail"].startswith("is not a field of this request") for field in problem.get("errors", ()))
 
 
 def error_of(problem: dict[str, Any]) -> Error:

@@ -27,10 +27,11 @@ class _Stored(TypedDict):
 
 
 class Event(_Stored, total=False):
-    """A stored event. `id` is its position in the log. Only consume adds `lane` and `attempt`."""
+    """A stored event. `id` is its position in the log. Only consume adds `lane`, `attempt` and `redelivered`."""
 
     lane: int
     attempt: int
+    redelivered: bool
 
 
 def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Gets a response from one of the nodes, whichever of them are dead, silent or slow."""
 from __future__ import annotations
 
+import copy
 import math
 import random
 import re
@@ -13,9 +14,10 @@ from typing import Any, TypeVar
 import httpx
 
 from ._clock import monotonic
-from ._errors import Error, Invalid, Unauthorized, Unavailable, error_of
+from ._errors import Error, Invalid, Unauthorized, Unavailable, error_of, needs_upgrade
 from ._json import loads
-from ._runtime import Future, Outcome, Runtime
+from ._pauses import pause_of
+from ._runtime import Future, Outcome, Runtime, Tasks
 from ._settings import Token, is_private
 from ._version import __version__
 
@@ -56,6 +58,14 @@ class Nodes:
         self.timeout = timeout
         self.runtime = runtime
 
+    def blocking(self) -> Nodes:
+        """Return the same nodes for requests from a thread, which has no event loop."""
+        if not isinstance(self.runtime, Tasks):
+            return self
+        nodes = copy.copy(self)
+        nodes.runtime = self.runtime.threads
+        return nodes
+
     def in_order(self) -> list[Node]:
         now = monotonic()
         return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
@@ -93,16 +103,19 @@ class Request:
 
     `wait` is how long a node may wait for events before it responds. With `exclusive`, a new attempt
     undoes the earlier ones, so only its own response counts. A `shared` request keeps other calls waiting,
-    so it raises Postponed instead of retrying for a reason that doesn't apply to them.
+    so it raises Postponed instead of retrying for a reason that doesn't apply to them. A request that
+    `postpones` events isn't retried if the cluster needs an upgrade, which can take days.
     """
 
     def __init__(
         self, nodes: Nodes, method: str, path: str, body: bytes = b"", *,
         lines: bool = False, wait: float = 0, exclusive: bool = False, shared: bool = False, urgent: bool = False,
+        postpones: bool = False, headers: dict[str, str] | None = None,
     ) -> None:
         self._nodes, self._method, self._path, self._body = nodes, method, path, body
         self._type = _LINES if lines else "application/json"
         self._wait, self._exclusive, self._shared, self._urgent = wait, exclusive, shared, urgent
+        self._postpones, self._headers = postpones, headers or {}
         # Behind a single URL may be a load balancer, where another node would report that it's ready.
         self._checks = len(nodes.all) > 1 and _SCAN.match(path) is not None
         self._untried: list[Node] = []
@@ -164,7 +177,7 @@ class Request:
         if self.attempts == 0 and not _STALE.search(self._path):
             self._plan_detour()
         node = self._untried.pop(0)
-        headers = {"Content-Type": self._type, "User-Agent": f"oncelog-python/{__version__}"}
+        headers = {"Content-Type": self._type, "User-Agent": f"oncelog-python/{__version__}", **self._headers}
         if self._urgent:
             headers["Prefer"] = "urgent"
         if node.gets_token and self._nodes.token.text:
@@ -228,10 +241,13 @@ class Request:
             node.failure = _problem(outcome)["detail"]  # A test has lost the reply, so that its service must retry.
             raise self._nodes.unavailable()
         if status >= 500 or status in (408, 425, 429):
-            problem, after = _problem(outcome), outcome.headers.get("Retry-After", "")
+            problem = _problem(outcome)
             if self._shared and (problem.get("errors") or problem.get("code") == "too_many_holds"):
                 raise Postponed(problem["detail"], problem)
-            raise _Retry(problem["detail"], int(after) if after.isdecimal() else 0)
+            if self._postpones and needs_upgrade(problem):
+                raise error_of(problem)
+            pause = pause_of(outcome.headers.get("Retry-After"), outcome.headers.get("Date", ""))
+            raise _Retry(problem["detail"], pause or 0)
         token = self._nodes.token
         if status == 401 and node.gets_token:
             with suppress(Invalid):

@@ -201,6 +201,7 @@ def _send_without_delay(step: str, details: dict[str, Any]) -> None:
 class Tasks:
     def __init__(self, tls: Callable[[], ssl.SSLContext]) -> None:
         self._tls = tls()
+        self.threads = Threads(lambda: self._tls)  # for work that must continue while the event loop is blocked
         # A connection belongs to one event loop, and a forked child or another thread has its own.
         self._loops: dict[asyncio.AbstractEventLoop, _Loop] = {}
 
@@ -266,6 +267,7 @@ class Tasks:
         self._loops.pop(asyncio.get_running_loop(), None)
         with suppress(RuntimeError):  # as in Threads
             await current.pool.aclose()
+        await self.threads.close()
 
 
 class _Loop:

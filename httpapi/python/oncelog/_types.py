@@ -91,9 +91,9 @@ class ConsumerSettings(TypedDict, total=False):
     key: str
     lanes: int
     after: int | Literal["last"]
-    lease_seconds: int
+    lease_seconds: float  # whole seconds, which can come from timedelta.total_seconds
     max_attempts: int
-    delay_seconds: int
+    delay_seconds: float
 
 
 class PeriodUsage(TypedDict):

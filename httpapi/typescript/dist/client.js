@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "./exchange.js";
 import { rejectUnknown } from "./errors.js";
+import { withTimeout } from "./handler.js";
 import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, Token } from "./node.js";
@@ -10,7 +11,7 @@ import { conditions, events, meterTotals, names, onePage, partialAsWhole, report
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
-import { Worker } from "./worker.js";
+import { consumerPath, Worker } from "./worker.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -146,16 +147,11 @@ export class Client {
     page(options = {}) {
         return onePage(this.#cluster, options);
     }
-    /**
-     * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
-     *
-     * If `handle` throws, the event is retried later. `RetryAfter` sets the pause before that, and `GiveUp` makes the
-     * event a dead letter instead. Once it has started, a worker outlasts any outage.
-     * If `signal` interrupts `handle`, the event goes back without using an attempt.
-     */
     async consume(name, handle, options = {}) {
-        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = options;
-        await new Worker(this.#cluster, name, handle, signal).run(create, {
+        const { signal, timeout, create = true, changeTopics = false, ...settings } = options;
+        const { topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = settings;
+        const limited = timeout === undefined ? handle : withTimeout(handle, timeout);
+        await new Worker(this.#cluster, name, limited, signal).run({ create, changeTopics }, {
             topics: topics && names(topics),
             where: where && conditions(where),
             lease_seconds: leaseSeconds,
@@ -163,6 +159,16 @@ export class Client {
             delay_seconds: delaySeconds,
             ...others,
         });
+    }
+    /** Reads a consumer's settings and state, such as `lag`, `postponed`, `failing` and `dead`. */
+    async consumer(name) {
+        const read = ({ text }) => ({ postponed: 0, ...JSON.parse(text) }); // A node leaves it out if it's 0.
+        return new Call(this.#cluster, { method: "GET", path: consumerPath(name) }).run(read);
+    }
+    /** Reads what a consumer has done with the event at the position `id`. Throws Invalid if it doesn't select it. */
+    async job(name, id) {
+        const path = `${consumerPath(name)}/events/${encodeURIComponent(id)}`;
+        return new Call(this.#cluster, { method: "GET", path }).run(({ text }) => JSON.parse(text));
     }
     /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
     async close() {

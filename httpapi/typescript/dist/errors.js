@@ -1,1 +1,1 @@
-export { OncelogError, OverLimit, AlreadyStored, AlreadyHeld, Conflict, Invalid, CursorAhead, Trimmed, Expired, Unauthorized, Unavailable, GiveUp, RetryAfter, errorOf, refusalOf, rejectUnknown } from "./cjs/errors.js";
+export { OncelogError, OverLimit, AlreadyStored, AlreadyHeld, Conflict, Invalid, CursorAhead, Trimmed, Expired, Unauthorized, Unavailable, GiveUp, RetryAfter, Postpone, needsUpgrade, errorOf, refusalOf, rejectUnknown } from "./cjs/errors.js";

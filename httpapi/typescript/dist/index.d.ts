@@ -1,5 +1,5 @@
 export { Client } from "./client.js";
-export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, GiveUp, Invalid, OncelogError, OverLimit, RetryAfter, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
+export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, GiveUp, Invalid, OncelogError, OverLimit, Postpone, RetryAfter, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
 export type { Hold } from "./hold.js";
 export { parse, stringify } from "./json.js";
 export { type Period, period } from "./period.js";

@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "./exchange.js";
 import { rejectUnknown } from "./errors.js";
+import { withTimeout } from "./handler.js";
 import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, type Response, Token } from "./node.js";
@@ -11,12 +12,12 @@ import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
 import type {
-  AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
-  MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory,
-  PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, SentEvent, Statement,
-  StatementQuery, StoredEvent, Thresholds, Totals,
+  AggregateQuery, ClientOptions, ConsumeOptions, Consumer, Delivery, EventsOptions, HandlerSignal, History,
+  HistoryQuery, HoldOptions, Job, MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions,
+  PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, SentEvent,
+  Statement, StatementQuery, StoredEvent, Thresholds, Totals,
 } from "./types.js";
-import { Worker } from "./worker.js";
+import { consumerPath, Worker } from "./worker.js";
 
 /**
  * A client for a cluster. Create one, and share it.
@@ -171,15 +172,27 @@ export class Client {
   }
 
   /**
+   * With a `timeout`, `handle` also gets a signal, which is aborted after that many seconds. The attempt has then
+   * failed. If `handle` hasn't ended two seconds later, the worker abandons it.
+   */
+  consume(
+    name: string,
+    handle: (event: Delivery, signal: HandlerSignal) => unknown,
+    options: ConsumeOptions & { timeout: number },
+  ): Promise<void>;
+  /**
    * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
    *
    * If `handle` throws, the event is retried later. `RetryAfter` sets the pause before that, and `GiveUp` makes the
-   * event a dead letter instead. Once it has started, a worker outlasts any outage.
-   * If `signal` interrupts `handle`, the event goes back without using an attempt.
+   * event a dead letter instead. `Postpone` asks for the event again at a date. Once it has started, a worker outlasts
+   * any outage. If `signal` interrupts `handle`, the event goes back without using an attempt.
    */
-  async consume(name: string, handle: (event: Delivery) => unknown, options: ConsumeOptions = {}): Promise<void> {
-    const { signal, create = true, topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = options;
-    await new Worker(this.#cluster, name, handle, signal).run(create, {
+  consume(name: string, handle: (event: Delivery) => unknown, options?: ConsumeOptions): Promise<void>;
+  async consume(name: string, handle: (...args: any[]) => unknown, options: ConsumeOptions = {}): Promise<void> {
+    const { signal, timeout, create = true, changeTopics = false, ...settings } = options;
+    const { topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = settings;
+    const limited = timeout === undefined ? handle : withTimeout(handle, timeout);
+    await new Worker(this.#cluster, name, limited, signal).run({ create, changeTopics }, {
       topics: topics && names(topics),
       where: where && conditions(where),
       lease_seconds: leaseSeconds,
@@ -187,6 +200,18 @@ export class Client {
       delay_seconds: delaySeconds,
       ...others,
     });
+  }
+
+  /** Reads a consumer's settings and state, such as `lag`, `postponed`, `failing` and `dead`. */
+  async consumer(name: string): Promise<Consumer> {
+    const read = ({ text }: Response) => ({ postponed: 0, ...JSON.parse(text) }); // A node leaves it out if it's 0.
+    return new Call(this.#cluster, { method: "GET", path: consumerPath(name) }).run(read);
+  }
+
+  /** Reads what a consumer has done with the event at the position `id`. Throws Invalid if it doesn't select it. */
+  async job(name: string, id: number): Promise<Job> {
+    const path = `${consumerPath(name)}/events/${encodeURIComponent(id)}`;
+    return new Call(this.#cluster, { method: "GET", path }).run(({ text }) => JSON.parse(text));
   }
 
   /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */

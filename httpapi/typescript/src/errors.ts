@@ -1,7 +1,7 @@
-import { dates } from "./dates.js";
+import { dates, pauseOf } from "./dates.js";
 import type { Amounts, Receipt, SentEvent } from "./types.js";
 
-const MAX_PAUSE = 24 * 60 * 60; // seconds
+const LAST_DATE = Date.UTC(9999, 11, 31);
 
 /** The base of all errors of this package. */
 export class OncelogError extends Error {
@@ -101,12 +101,36 @@ export class RetryAfter extends Error {
   /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
   readonly seconds: number | undefined;
 
-  constructor(reason: string, options: { seconds: number; cause?: unknown }) {
+  /** `seconds` can also be a Retry-After header, with a number or a date. It may be missing or malformed. */
+  constructor(reason: string, options: { seconds: number | string | null | undefined; cause?: unknown }) {
     super(reason, options);
-    const seconds = Math.ceil(Math.min(Math.max(options.seconds, 0), MAX_PAUSE));
-    // A header with a date yields NaN. No request can contain that, so it would end the worker.
-    this.seconds = Number.isNaN(seconds) ? undefined : seconds;
+    this.seconds = pauseOf(options.seconds);
   }
+}
+
+/**
+ * Throw this in a handler of consume to get its event again at a date. That uses no attempt. The event leaves its lane,
+ * so later events with its key don't wait for it.
+ */
+export class Postpone extends Error {
+  override readonly name = "Postpone";
+  readonly until: Date;
+
+  constructor(until: Date) {
+    super(`until ${until}`);
+    // Unlike instanceof, this also works while a test has replaced Date.
+    const time = until?.getTime?.();
+    if (!Number.isFinite(time)) throw new Invalid(`Postpone needs a valid Date, not the ${typeof until} ${until}`);
+    // A node rejects a whole ack if one of its dates is out of range.
+    this.until = new Date(Math.min(Math.max(time, 0), LAST_DATE));
+  }
+}
+
+/** @internal Reports whether a node is too old for a request, or says that another node may be. */
+export function needsUpgrade({ code, detail, errors }: Record<string, any>): boolean {
+  // A node that is starting has this code too.
+  if (code === "not_ready") return /runs an earlier version|the version of node/.test(detail);
+  return [errors].flat().some((field) => field?.detail?.startsWith("is not a field of this request"));
 }
 
 /** @internal */

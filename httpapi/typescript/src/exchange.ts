@@ -1,5 +1,6 @@
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
-import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
+import { pauseOf } from "./dates.js";
+import { errorOf, Invalid, needsUpgrade, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { LINES, type Node, type Request, type Response, type Token } from "./node.js";
 
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
@@ -224,9 +225,10 @@ export class Exchange {
       throw this.cluster.unavailable();
     }
     if (status >= 500 || [408, 425, 429].includes(status)) {
-      const seconds = Number(headers["retry-after"]) || 0;
+      const seconds = pauseOf(headers["retry-after"], headers.date) ?? 0;
       this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);
       const problem = problemOf(outcome);
+      if (this.request.postpones && needsUpgrade(problem)) throw errorOf(problem);
       const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
       throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
     }

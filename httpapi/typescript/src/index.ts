@@ -1,7 +1,7 @@
 export { Client } from "./client.js";
 export {
-  AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, GiveUp, Invalid, OncelogError, OverLimit, RetryAfter,
-  Trimmed, Unauthorized, Unavailable,
+  AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, GiveUp, Invalid, OncelogError, OverLimit, Postpone,
+  RetryAfter, Trimmed, Unauthorized, Unavailable,
 } from "./errors.js";
 export type { Hold } from "./hold.js";
 export { parse, stringify } from "./json.js";

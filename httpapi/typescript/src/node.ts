@@ -28,6 +28,10 @@ export interface Request {
   shared?: boolean;
   /** Whether it has holds, settlements or events with limits, which overtake bulk. */
   urgent?: boolean;
+  /** Whether it postpones events. It then isn't retried if the cluster needs an upgrade, which can take days. */
+  postpones?: boolean;
+  /** Whether a consumer's new settings may drop events. */
+  changeTopics?: boolean;
 }
 
 /** @internal */
@@ -67,13 +71,16 @@ export class Node {
 
   /** Starts a request, and returns a function that aborts it. `end` may get more errors after its first call. */
   send(
-    { method, path, body, lines, background, urgent }: Request, token: string, end: (outcome: Response | Error) => void,
+    { method, path, body, lines, background, urgent, changeTopics }: Request,
+    token: string,
+    end: (outcome: Response | Error) => void,
   ): () => void {
     this.#closeOldSockets();
     const headers = {
       "Content-Type": lines ? LINES : "application/json",
       "User-Agent": `oncelog-typescript/${version}`,
       ...(urgent && { Prefer: "urgent" }),
+      ...(changeTopics && { "Oncelog-Change-Topics": "true" }),
       ...(token && this.getsToken && { Authorization: `Bearer ${token}` }),
     };
     const request = http.request({ ...this.#address, method, path: this.#prefix + path, headers }, (response) => {

@@ -57,6 +57,20 @@ func TestRetryAfterIsRespected(t *testing.T) {
 	})
 }
 
+// The date counts from the server's clock, which is far behind here.
+func TestADateInRetryAfterIsRespected(t *testing.T) {
+	each(t, func(s *scene) {
+		s.front.set(first(3, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			w.Header().Set("Date", "Mon, 01 Jan 2001 00:00:00 GMT")
+			w.Header().Set("Retry-After", "Mon, 01 Jan 2001 00:00:01 GMT")
+			w.WriteHeader(http.StatusTooManyRequests)
+		}))
+		s.log.call("publish", s.name, obj{}).stores()
+		attempts := s.front.attempts("POST")
+		require.GreaterOrEqual(s, attempts[3].at.Sub(attempts[0].at), time.Second)
+	})
+}
+
 func TestALateFailureDoesNotShortenRetryAfter(t *testing.T) {
 	each(t, func(s *scene) {
 		s.setHedging(true)

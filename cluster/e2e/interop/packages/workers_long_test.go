@@ -54,10 +54,12 @@ func (s *scene) gaveLanesBack() (n int) {
 	return n
 }
 
-func givesLanesBack(r *http.Request) bool {
+func givesLanesBack(r *http.Request) bool { return hasField(r, "keep") }
+
+func hasField(r *http.Request, name string) bool {
 	body, _ := io.ReadAll(r.Body)
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	return bytes.Contains(body, []byte(`"keep"`))
+	return bytes.Contains(body, []byte(strconv.Quote(name)))
 }
 
 // The lease is an hour, so the second worker only gets the lanes that the first one gives back. The first
@@ -147,6 +149,18 @@ func requireRedelivery(s *scene) {
 	w.call("end").ok()
 }
 
+func TestAWorkerOnlyDropsATopicOnPurpose(t *testing.T) {
+	each(t, func(s *scene) {
+		_, err := s.nodes.log.Consumer(s.Context(), s.name, oncelog.ConsumerSettings{Topics: []string{s.name, s.name + ".refund"}})
+		require.NoError(s, err)
+		s.worker(s.log, with{}).call("end").fails("Invalid", s.name+".refund")
+		require.Len(s, s.consumer().Topics, 2)
+		s.fill(numbered(0, 1)...)
+		s.worker(s.log, with{"change_topics": true}).handle(0, "")
+		require.Len(s, s.consumer().Topics, 1)
+	})
+}
+
 func TestWorkersRunAgainstTheLastRelease(t *testing.T) {
 	t.Parallel()
 	n, err := startNodes(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
@@ -156,7 +170,7 @@ func TestWorkersRunAgainstTheLastRelease(t *testing.T) {
 	for _, d := range drivers {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
-			for _, scenario := range []func(*scene){requireOrderAfterASlowEvent, requireRedelivery} {
+			for _, scenario := range []func(*scene){requireOrderAfterASlowEvent, requireRedelivery, requirePostponingFails} {
 				s := newScene(t, d, n)
 				s.front = newFront(t, n.Targets())
 				s.setHedging(false)

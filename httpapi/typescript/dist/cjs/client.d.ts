@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Consumer, Delivery, EventsOptions, HandlerSignal, History, HistoryQuery, HoldOptions, Job, MeterDefinition, MeterPreview, MeterQuery, NewEvent, NewThresholds, Page, PageOptions, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, RefundOptions, RefundReceipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -67,13 +67,24 @@ export declare class Client {
      */
     page(options?: PageOptions): Promise<Page>;
     /**
+     * With a `timeout`, `handle` also gets a signal, which is aborted after that many seconds. The attempt has then
+     * failed. If `handle` hasn't ended two seconds later, the worker abandons it.
+     */
+    consume(name: string, handle: (event: Delivery, signal: HandlerSignal) => unknown, options: ConsumeOptions & {
+        timeout: number;
+    }): Promise<void>;
+    /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
      *
      * If `handle` throws, the event is retried later. `RetryAfter` sets the pause before that, and `GiveUp` makes the
-     * event a dead letter instead. Once it has started, a worker outlasts any outage.
-     * If `signal` interrupts `handle`, the event goes back without using an attempt.
+     * event a dead letter instead. `Postpone` asks for the event again at a date. Once it has started, a worker outlasts
+     * any outage. If `signal` interrupts `handle`, the event goes back without using an attempt.
      */
     consume(name: string, handle: (event: Delivery) => unknown, options?: ConsumeOptions): Promise<void>;
+    /** Reads a consumer's settings and state, such as `lag`, `postponed`, `failing` and `dead`. */
+    consumer(name: string): Promise<Consumer>;
+    /** Reads what a consumer has done with the event at the position `id`. Throws Invalid if it doesn't select it. */
+    job(name: string, id: number): Promise<Job>;
     /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
     close(): Promise<void>;
 }

@@ -5,6 +5,7 @@ const node_os_1 = require("node:os");
 const promises_1 = require("node:timers/promises");
 const exchange_js_1 = require("./exchange.js");
 const errors_js_1 = require("./errors.js");
+const handler_js_1 = require("./handler.js");
 const hold_js_1 = require("./hold.js");
 const json_js_1 = require("./json.js");
 const node_js_1 = require("./node.js");
@@ -149,16 +150,11 @@ class Client {
     page(options = {}) {
         return (0, queries_js_1.onePage)(this.#cluster, options);
     }
-    /**
-     * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
-     *
-     * If `handle` throws, the event is retried later. `RetryAfter` sets the pause before that, and `GiveUp` makes the
-     * event a dead letter instead. Once it has started, a worker outlasts any outage.
-     * If `signal` interrupts `handle`, the event goes back without using an attempt.
-     */
     async consume(name, handle, options = {}) {
-        const { signal, create = true, topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = options;
-        await new worker_js_1.Worker(this.#cluster, name, handle, signal).run(create, {
+        const { signal, timeout, create = true, changeTopics = false, ...settings } = options;
+        const { topics, where, leaseSeconds, maxAttempts, delaySeconds, ...others } = settings;
+        const limited = timeout === undefined ? handle : (0, handler_js_1.withTimeout)(handle, timeout);
+        await new worker_js_1.Worker(this.#cluster, name, limited, signal).run({ create, changeTopics }, {
             topics: topics && (0, queries_js_1.names)(topics),
             where: where && (0, queries_js_1.conditions)(where),
             lease_seconds: leaseSeconds,
@@ -166,6 +162,16 @@ class Client {
             delay_seconds: delaySeconds,
             ...others,
         });
+    }
+    /** Reads a consumer's settings and state, such as `lag`, `postponed`, `failing` and `dead`. */
+    async consumer(name) {
+        const read = ({ text }) => ({ postponed: 0, ...JSON.parse(text) }); // A node leaves it out if it's 0.
+        return new queue_js_1.Call(this.#cluster, { method: "GET", path: (0, worker_js_1.consumerPath)(name) }).run(read);
+    }
+    /** Reads what a consumer has done with the event at the position `id`. Throws Invalid if it doesn't select it. */
+    async job(name, id) {
+        const path = `${(0, worker_js_1.consumerPath)(name)}/events/${encodeURIComponent(id)}`;
+        return new queue_js_1.Call(this.#cluster, { method: "GET", path }).run(({ text }) => JSON.parse(text));
     }
     /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
     async close() {

@@ -81,8 +81,18 @@ export declare class RetryAfter extends Error {
     readonly name = "RetryAfter";
     /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
     readonly seconds: number | undefined;
+    /** `seconds` can also be a Retry-After header, with a number or a date. It may be missing or malformed. */
     constructor(reason: string, options: {
-        seconds: number;
+        seconds: number | string | null | undefined;
         cause?: unknown;
     });
+}
+/**
+ * Throw this in a handler of consume to get its event again at a date. That uses no attempt. The event leaves its lane,
+ * so later events with its key don't wait for it.
+ */
+export declare class Postpone extends Error {
+    readonly name = "Postpone";
+    readonly until: Date;
+    constructor(until: Date);
 }

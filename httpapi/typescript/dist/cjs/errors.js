@@ -1,8 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.rejectUnknown = exports.refusalOf = exports.errorOf = exports.RetryAfter = exports.GiveUp = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+exports.rejectUnknown = exports.refusalOf = exports.errorOf = exports.needsUpgrade = exports.Postpone = exports.RetryAfter = exports.GiveUp = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
 const dates_js_1 = require("./dates.js");
-const MAX_PAUSE = 24 * 60 * 60; // seconds
+const LAST_DATE = Date.UTC(9999, 11, 31);
 /** The base of all errors of this package. */
 class OncelogError extends Error {
     problem;
@@ -101,14 +101,39 @@ class RetryAfter extends Error {
     name = "RetryAfter";
     /** The pause, rounded up, and at most a day. It's undefined if the event gets the usual pause. */
     seconds;
+    /** `seconds` can also be a Retry-After header, with a number or a date. It may be missing or malformed. */
     constructor(reason, options) {
         super(reason, options);
-        const seconds = Math.ceil(Math.min(Math.max(options.seconds, 0), MAX_PAUSE));
-        // A header with a date yields NaN. No request can contain that, so it would end the worker.
-        this.seconds = Number.isNaN(seconds) ? undefined : seconds;
+        this.seconds = (0, dates_js_1.pauseOf)(options.seconds);
     }
 }
 exports.RetryAfter = RetryAfter;
+/**
+ * Throw this in a handler of consume to get its event again at a date. That uses no attempt. The event leaves its lane,
+ * so later events with its key don't wait for it.
+ */
+class Postpone extends Error {
+    name = "Postpone";
+    until;
+    constructor(until) {
+        super(`until ${until}`);
+        // Unlike instanceof, this also works while a test has replaced Date.
+        const time = until?.getTime?.();
+        if (!Number.isFinite(time))
+            throw new Invalid(`Postpone needs a valid Date, not the ${typeof until} ${until}`);
+        // A node rejects a whole ack if one of its dates is out of range.
+        this.until = new Date(Math.min(Math.max(time, 0), LAST_DATE));
+    }
+}
+exports.Postpone = Postpone;
+/** @internal Reports whether a node is too old for a request, or says that another node may be. */
+function needsUpgrade({ code, detail, errors }) {
+    // A node that is starting has this code too.
+    if (code === "not_ready")
+        return /runs an earlier version|the version of node/.test(detail);
+    return [errors].flat().some((field) => field?.detail?.startsWith("is not a field of this request"));
+}
+exports.needsUpgrade = needsUpgrade;
 /** @internal */
 function errorOf(problem) {
     const kind = {

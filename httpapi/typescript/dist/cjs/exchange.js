@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Exchange = exports.Postponed = exports.Cluster = void 0;
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
+const dates_js_1 = require("./dates.js");
 const errors_js_1 = require("./errors.js");
 const node_js_1 = require("./node.js");
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
@@ -227,9 +228,11 @@ class Exchange {
             throw this.cluster.unavailable();
         }
         if (status >= 500 || [408, 425, 429].includes(status)) {
-            const seconds = Number(headers["retry-after"]) || 0;
+            const seconds = (0, dates_js_1.pauseOf)(headers["retry-after"], headers.date) ?? 0;
             this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);
             const problem = problemOf(outcome);
+            if (this.request.postpones && (0, errors_js_1.needsUpgrade)(problem))
+                throw (0, errors_js_1.errorOf)(problem);
             const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
             throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
         }

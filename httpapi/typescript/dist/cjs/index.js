@@ -14,7 +14,7 @@ var __exportStar = (this && this.__exportStar) || function(m, exports) {
     for (var p in m) if (p !== "default" && !Object.prototype.hasOwnProperty.call(exports, p)) __createBinding(exports, m, p);
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.version = exports.period = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.RetryAfter = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.GiveUp = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
+exports.version = exports.period = exports.stringify = exports.parse = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.RetryAfter = exports.Postpone = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.GiveUp = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -27,6 +27,7 @@ Object.defineProperty(exports, "GiveUp", { enumerable: true, get: function () { 
 Object.defineProperty(exports, "Invalid", { enumerable: true, get: function () { return errors_js_1.Invalid; } });
 Object.defineProperty(exports, "OncelogError", { enumerable: true, get: function () { return errors_js_1.OncelogError; } });
 Object.defineProperty(exports, "OverLimit", { enumerable: true, get: function () { return errors_js_1.OverLimit; } });
+Object.defineProperty(exports, "Postpone", { enumerable: true, get: function () { return errors_js_1.Postpone; } });
 Object.defineProperty(exports, "RetryAfter", { enumerable: true, get: function () { return errors_js_1.RetryAfter; } });
 Object.defineProperty(exports, "Trimmed", { enumerable: true, get: function () { return errors_js_1.Trimmed; } });
 Object.defineProperty(exports, "Unauthorized", { enumerable: true, get: function () { return errors_js_1.Unauthorized; } });

@@ -37,12 +37,13 @@ class Node {
         this.getsToken = secure || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
     }
     /** Starts a request, and returns a function that aborts it. `end` may get more errors after its first call. */
-    send({ method, path, body, lines, background, urgent }, token, end) {
+    send({ method, path, body, lines, background, urgent, changeTopics }, token, end) {
         this.#closeOldSockets();
         const headers = {
             "Content-Type": lines ? exports.LINES : "application/json",
             "User-Agent": `oncelog-typescript/${version_js_1.version}`,
             ...(urgent && { Prefer: "urgent" }),
+            ...(changeTopics && { "Oncelog-Change-Topics": "true" }),
             ...(token && this.getsToken && { Authorization: `Bearer ${token}` }),
         };
         const request = http.request({ ...this.#address, method, path: this.#prefix + path, headers }, (response) => {

@@ -19,6 +19,12 @@ export interface Signal {
     readonly reason?: unknown;
     addEventListener?(type: "abort", listener: () => void): void;
 }
+/** The AbortSignal that a handler with a time limit gets. It has its full type if Node.js's types are installed. */
+export declare type HandlerSignal = typeof globalThis extends {
+    AbortSignal: {
+        prototype: infer Full;
+    };
+} ? Full : Signal;
 export interface ClientOptions {
     /** The nodes' URLs. The default is ONCELOG_TARGETS, or else http://127.0.0.1:8080. */
     targets?: Names | undefined;
@@ -467,9 +473,46 @@ export interface ConsumeOptions {
     leaseSeconds?: number | undefined;
     maxAttempts?: number | undefined;
     delaySeconds?: number | undefined;
+    /** Allows settings with which the consumer loses events, such as fewer topics. */
+    changeTopics?: boolean | undefined;
+    /** After this many seconds, an attempt has failed, and the handler's signal is aborted. */
+    timeout?: number | undefined;
     /** With false, the worker takes no settings, and waits until the consumer exists. */
     create?: boolean | undefined;
     /** Makes the worker finish the event in progress, give back the others, and return. */
     signal?: Signal | undefined;
+}
+/** The response of GET /consumers/{name}, with the API's field names. */
+export interface Consumer {
+    name: string;
+    done: number;
+    /** Only counts the events that are due. */
+    lag: number;
+    postponed: number;
+    failing: number;
+    dead: number;
+    topics?: string[];
+    source?: string;
+    where?: string[];
+    key?: string;
+    lanes: number;
+    lease_seconds: number;
+    max_attempts?: number;
+    delay_seconds?: number;
+    next_due_at?: string;
+    paused_at?: string;
+    blocked?: string;
+    failures?: Record<string, unknown>[];
+    claims?: Record<string, unknown>[];
+}
+/** What a consumer has done with one event. */
+export interface Job {
+    id: number;
+    state: "waiting" | "claimed" | "postponed" | "failing" | "dead" | "done";
+    /** How often the event has failed. */
+    attempts: number;
+    /** Explains the last failure. */
+    reason?: string;
+    due_at?: string;
 }
 export {};

@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline";
 import { PassThrough } from "node:stream";
 import { Cluster } from "../../../../../httpapi/typescript/dist/exchange.js";
-import { Client, GiveUp, OncelogError, RetryAfter } from "../../../../../httpapi/typescript/dist/index.js";
+import { Client, GiveUp, OncelogError, Postpone, RetryAfter } from "../../../../../httpapi/typescript/dist/index.js";
 
 console.warn = console.error = () => {}; // The scenarios make events fail on purpose.
 
@@ -51,7 +51,8 @@ const root = {
     const running = objects[log].consume(name, async (event) => {
       events.put(event);
       const failure = await failures.get();
-      if (failure?.seconds) throw new RetryAfter(failure.reason, { seconds: Number(failure.seconds) });
+      if (failure?.until) throw new Postpone(failure.until);
+      if (failure?.seconds) throw new RetryAfter(failure.reason, { seconds: failure.seconds });
       if (failure?.reason) throw new GiveUp(failure.reason);
       if (failure) throw new Error(failure);
     }, { ...settings, signal: stopping.signal });

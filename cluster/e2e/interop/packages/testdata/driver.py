@@ -79,6 +79,8 @@ class Worker:
     async def handle(self, event):
         await self.events.put(event)
         failure = await self.failures.get()
+        if isinstance(failure, dict) and "until" in failure:
+            raise oncelog.Postpone(failure["until"])
         if isinstance(failure, dict) and "seconds" in failure:
             raise oncelog.RetryAfter(failure["reason"], seconds=failure["seconds"])
         if isinstance(failure, dict):

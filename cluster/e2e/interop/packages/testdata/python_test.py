@@ -1,6 +1,8 @@
 """What only the Python package has. The cluster in ONCELOG_TARGETS has the meter "tokens"."""
 import asyncio
+import contextvars
 import copy
+import ctypes
 import enum
 import itertools
 import multiprocessing
@@ -16,7 +18,7 @@ import unittest
 import uuid
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from types import MappingProxyType
 from unittest import mock
@@ -68,13 +70,46 @@ class Blocking(Customer, unittest.TestCase):
             log.create_meter("tokens", **definition, keep="100y")
         self.assertIn("PUT /meters/tokens/keep", logged.output[0])
 
-    def test_a_worker_that_drops_a_topic_warns(self):
-        stop = threading.Event()
-        stop.set()
-        log.consume(self.name, print, stop=stop, topics=["order", "refund"])
+    def test_a_delay_can_be_a_whole_float(self):
+        log.consume(self.name, print, stop=mock.Mock(is_set=lambda: True), topics=self.name, delay_seconds=86400.0)
+        self.assertEqual(log.consumer(self.name)["delay_seconds"], 86400)
+
+    def test_a_postponement_needs_a_time_zone_and_can_come_from_another_process(self):
+        for until in datetime(2030, 1, 1), MARCH.date(), "2030-01-01T00:00:00", 60:
+            self.assertRaisesRegex(oncelog.Invalid, "time zone", oncelog.Postpone, until)
+        self.assertEqual(pickle.loads(pickle.dumps(oncelog.Postpone(MARCH))).until, MARCH)
+        self.assertEqual(oncelog.Postpone(datetime.max.replace(tzinfo=timezone(-timedelta(hours=5)))).until.year, 9999)
+
+    def test_a_pause_can_be_any_retry_after_header(self):
+        pauses = {
+            "120": 120, "9999999999": 86400, 10 ** 400: 86400, "9" * 5000: 86400, None: None, "": None, "soon 1": None,
+            "Tue, 01 Jan 2030 00:02:00 GMT": 120, "Tuesday, 01-Jan-30 00:02:00 GMT": 120,
+            "Tue Jan  1 00:02:00 2030": 120, "Mon, 01 Jan 2001 00:00:00 GMT": 0,
+        }
+        with mock.patch("time.time", datetime(2030, 1, 1, tzinfo=timezone.utc).timestamp):
+            self.assertEqual({header: oncelog.RetryAfter("busy", header).seconds for header in pauses}, pauses)
+
+    def test_handlers_with_a_time_limit_share_a_thread_and_the_callers_context(self):
+        def handle(event):
+            calls.append((threading.current_thread(), tenant.get()))
+
+        calls, tenant = [], contextvars.ContextVar("tenant")
+        tenant.set("acme")
+        log.publish_batch(2 * [{"topic": self.name, "payload": {}}])
+        log.consume(self.name, handle, stop=mock.Mock(is_set=lambda: len(calls) == 2), topics=self.name, timeout=3600)
+        (thread, seen), = set(calls)
+        thread.join(60)
+        self.assertEqual((seen, thread.is_alive()), ("acme", False))
+
+    def test_a_worker_warns_if_a_call_holds_the_gil(self):
+        def handle(event):
+            ctypes.PyDLL(None).sleep(2)
+
+        log.publish(self.name, {})
         with self.assertLogs("oncelog", "WARNING") as logged:
-            log.consume(self.name, print, stop=stop, topics=["order"])
-        self.assertRegex(logged.output[0], f"the topic refund.*consumers seek {self.name} ")
+            stop = mock.Mock(is_set=lambda: any("GIL" in line for line in logged.output))
+            log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=1)
+        self.assertRegex("\n".join(logged.output), "blocked .* lease of 1 s")
 
     def test_a_pause_is_rounded_up_and_can_come_from_another_process(self):
         error = pickle.loads(pickle.dumps(oncelog.RetryAfter("rate limit", seconds=89.1)))
@@ -365,17 +400,46 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
         await asyncio.gather(*calls)
         await self.await_row(0, 18)
 
-    async def test_a_worker_whose_event_loop_is_blocked_warns(self):
-        await self.log.publish(self.name, {})
+    async def test_a_worker_renews_its_lease_while_the_event_loop_is_blocked(self):
+        def count(transport, request):
+            if request.url.path == f"/consumers/{self.name}/ack":
+                acks.release()
+            return send(transport, request)
 
         async def handle(event):
-            time.sleep(1.1)
             stop.set()
+            renewed.append(all(acks.acquire(timeout=60) for _ in range(2)))
+
+        renewed, acks, stop, send = [], threading.Semaphore(0), asyncio.Event(), httpx.HTTPTransport.handle_request
+        await self.log.publish(self.name, {})
+        with mock.patch.object(httpx.HTTPTransport, "handle_request", count):
+            await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=3)
+        self.assertEqual(renewed, [True])
+
+    async def test_a_handler_that_blocks_the_event_loop_past_its_time_limit_loses_its_event(self):
+        async def handle(event):
+            stop.set()
+            deadline = time.monotonic() + 60
+            has_ended = mock.Mock(is_set=lambda: freed or time.monotonic() > deadline)
+            log.consume(self.name, lambda event: freed.append(event["id"]), stop=has_ended, create=False)
+
+        freed, stop = [], asyncio.Event()
+        receipt = await self.log.publish(self.name, {})
+        await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=1, timeout=0.1)
+        self.assertEqual(freed, [receipt.id])
+
+    async def test_a_handler_is_cancelled_at_its_time_limit(self):
+        async def handle(event):
+            try:
+                await asyncio.sleep(3600)
+            except asyncio.CancelledError:
+                stop.set()
 
         stop = asyncio.Event()
-        with self.assertLogs("oncelog", "WARNING") as logged:
-            await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=1)
-        self.assertRegex("\n".join(logged.output), "event loop was blocked .* lease of 1 s")
+        receipt = await self.log.publish(self.name, {})
+        with self.assertLogs("oncelog"):
+            await self.log.consume(self.name, handle, stop=stop, topics=self.name, lease_seconds=3600, timeout=0.1)
+        self.assertRegex((await self.log.job(self.name, receipt.id))["reason"], "time limit of 0.1 s$")
 
     async def test_the_events_of_a_gather_keep_their_order_while_they_fit_into_a_small_request(self):
         def plain(size=0):

@@ -99,6 +99,39 @@ oncelog.Client(timeout=60).consume({self.name!r}, handle, **{self.settings!r})""
             self.assertRaises(SystemExit, consume, lambda _: sys.exit(2))
             self.assertEqual(self.state(), dict(lag=0, dead=dead, claims=0))
 
+    def test_a_time_limit_changes_nothing_about_exits(self):
+        """The handler then runs in another thread or task."""
+        def hang(_):
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(3600)
+
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+        for dead, consume in enumerate((self.consume, self.consume_async)):
+            log.publish(self.name, {})
+            self.assertRaises(SystemExit, consume, hang, timeout=3600)
+            self.assertEqual(self.state(), dict(lag=1, dead=dead, claims=0))
+            self.assertRaises(SystemExit, consume, lambda _: sys.exit(2), timeout=3600)
+            self.assertEqual(self.state(), dict(lag=0, dead=dead + 1, claims=0))
+
+    def test_a_cancellation_reaches_a_handler_with_a_time_limit(self):
+        async def main():
+            async def handle(_):
+                worker.cancel()
+                try:
+                    await asyncio.sleep(3600)
+                finally:
+                    ended.append(True)
+
+            async with oncelog.AsyncClient(timeout=60) as client:
+                worker = asyncio.create_task(client.consume(self.name, handle, **self.settings, timeout=3600))
+                await asyncio.wait([worker])
+                self.assertEqual((ended, worker.cancelled()), ([True], True))
+
+        ended = []
+        log.publish(self.name, {})
+        asyncio.run(main())
+        self.assertEqual(self.state(), dict(lag=1, dead=0, claims=0))
+
     def test_a_stray_cancellation_is_a_failed_attempt(self):
         stop = asyncio.Event()
 

@@ -25,3 +25,8 @@ def reached(event: oncelog.Event) -> Decimal:
 
 def revenue(log: oncelog.Client, removed: oncelog.Trimmed) -> Decimal:
     return log.aggregate(sum="price", skip_invalid=True, whole=removed.first_id).rows[0]["sum"]["price"]
+
+
+def waiting(log: oncelog.Client) -> int:
+    print(log.job("mailer", 7)["state"] == "failed")  # type: ignore[comparison-overlap]
+    return log.consumer("mailer")["postponed"]

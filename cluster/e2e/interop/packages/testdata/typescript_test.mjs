@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Exchange } from "../../../../../httpapi/typescript/dist/exchange.js";
-import { Client, Invalid, OncelogError, RetryAfter } from "../../../../../httpapi/typescript/dist/index.js";
+import { Client, Invalid, OncelogError, Postpone, RetryAfter } from "../../../../../httpapi/typescript/dist/index.js";
 import { nodesOf } from "../../../../../httpapi/typescript/dist/node.js";
 
 const log = new Client({ timeout: 60 });
@@ -151,13 +151,31 @@ test("a meter with another keep warns", async (t) => {
   assert.match(warn.mock.calls[0].arguments[0], /PUT \/meters\/tokens\/keep/);
 });
 
-test("a worker that drops a topic warns", async (t) => {
-  const [name, signal] = [randomUUID(), AbortSignal.abort()];
-  const warn = t.mock.method(console, "warn", () => {});
-  await log.consume(name, () => {}, { signal, topics: ["order", "refund"] });
-  await log.consume(name, () => {}, { signal, topics: ["order"] });
-  assert.equal(warn.mock.calls.length, 1);
-  assert.match(warn.mock.calls[0].arguments[0], new RegExp(`the topic refund.*consumers seek ${name} `));
+test("a postponement needs a valid date", () => {
+  for (const until of [new Date("soon"), "2030-01-01T00:00:00", 60, undefined]) assert.throws(() => new Postpone(until), Invalid);
+  assert.equal(new Postpone(new Date(8e15)).until.getUTCFullYear(), 9999);
+});
+
+test("a pause can be any Retry-After header", (t) => {
+  t.mock.method(Date, "now", () => Date.UTC(2030, 0, 1));
+  for (const [seconds, pause] of [
+    ["120", 120], ["9999999999", 86400], [null, undefined], ["", undefined], ["soon 1", undefined], [NaN, undefined],
+    ["Tue, 01 Jan 2030 00:02:00 GMT", 120], ["Tuesday, 01-Jan-30 00:02:00 GMT", 120], ["Tue Jan  1 00:02:00 2030", 120],
+    ["Mon, 01 Jan 2001 00:00:00 GMT", 0],
+  ]) {
+    assert.equal(new RetryAfter("busy", { seconds }).seconds, pause, String(seconds));
+  }
+});
+
+test("a handler's signal is aborted at its time limit", async (t) => {
+  const [name, stop] = [randomUUID(), new AbortController()];
+  t.mock.method(console, "error", () => {});
+  const { id } = await log.publish(name, {});
+  await log.consume(name, async (_, signal) => {
+    await once(signal, "abort");
+    stop.abort();
+  }, { signal: stop.signal, topics: [name], leaseSeconds: 3600, timeout: 0.1 });
+  assert.match((await log.job(name, id)).reason, /time limit of 0.1 s$/);
 });
 
 test("a worker warns of a mistyped key, and of a blocked event loop", async (t) => {

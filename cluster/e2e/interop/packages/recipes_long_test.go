@@ -63,3 +63,10 @@ func TestTheRecipeForCancelingAJob(t *testing.T) {
 	python := program(t, "python")
 	t.Log(run(t, "", environment(ownNodes(t, cluster.Options{Nodes: 1}).targets()), python, "testdata/canceling_test.py"))
 }
+
+func TestTheRecipesForJobs(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	skipUnless(t, canImport(t, python, "freezegun"))
+	t.Log(run(t, "", environment(binary(t)), python, "testdata/jobs_test.py"))
+}

@@ -87,7 +87,7 @@ type Ack struct {
 // Step describes the progress of one lane.
 type Step struct {
 	Lane uint8
-	// Seen is the lane's previous Done.
+	// Seen is the lane's previous Done. For a separate event, it's 0 or [HeldLane].
 	Seen, Done uint64
 	// Failed is the first event after Done if that event has failed, and 0 otherwise.
 	Failed uint64

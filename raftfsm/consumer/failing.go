@@ -383,6 +383,21 @@ func (c *Change) hold(own *Consumer, number uint8, claim uint64) bool {
 	return true
 }
 
+// HeldLane is the [Step.Seen] of a separate event whose step names the lane that the event holds.
+const HeldLane = 1
+
+// freeLaneOf frees the lane of a separate event, so that it needn't wait for the other events of its claim.
+func (c *Consumer) freeLaneOf(s Step, claim uint64) {
+	if s.Seen == HeldLane && int(s.Lane) < len(c.Lanes) && c.Lanes[s.Lane].Claim == claim {
+		c.Lanes[s.Lane].Claim = 0
+	}
+}
+
+// HoldsLanes reports whether a claim has a lane.
+func (c *Consumer) HoldsLanes(claim uint64) bool {
+	return slices.ContainsFunc(c.Lanes, func(l Lane) bool { return l.Claim == claim })
+}
+
 // ackRedeliveries does the work of [Change.Ack] for a claim of separate events.
 func (c *Change) ackRedeliveries(own *Consumer, claim *Claim, a *Ack) {
 	for _, p := range a.Postponed {
@@ -396,6 +411,9 @@ func (c *Change) ackRedeliveries(own *Consumer, claim *Claim, a *Ack) {
 	}
 	left := slices.DeleteFunc(slices.Clone(claim.Redeliveries), func(p Redelivery) bool {
 		for _, s := range a.Steps {
+			if s.Failed == p.ID || s.Done == p.ID {
+				own.freeLaneOf(s, claim.Number)
+			}
 			if s.Failed == p.ID {
 				c.failRedelivery(own, p, claim.Dead, s)
 				return true

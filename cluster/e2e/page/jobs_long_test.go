@@ -39,10 +39,10 @@ func TestPageShowsAnEventsJobsAndRunsThemNow(t *testing.T) {
 	page.Await(browsertest.Rows(".jobs li"), hooks+`\nreminders\|postponed\|due in 4 days\|Run now`)
 	picture(page, "jobs")
 	page.Click("Run event 1 now for reminders")
-	page.Click("Run")
+	page.ClickOn("#confirm-yes")
 	page.Await(browsertest.Rows(".jobs li"), hooks+`\nreminders\|waiting\|?`)
 	page.Click("Run event 1 now for hooks")
-	page.Click("Run")
+	page.ClickOn("#confirm-yes")
 	page.Await(browsertest.Rows(".jobs li"), `hooks\|waiting\|?\nreminders\|waiting\|?`)
 
 	page.ClickOn(`.jobs a[href$="hooks"]`)

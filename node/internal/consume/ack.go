@@ -129,7 +129,11 @@ func (k *Keeper) progressOfClaim(
 	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *wire.Ack, pointer string,
 ) (progress, error) {
 	if len(claim.Redeliveries) > 0 {
-		return k.progressOfRedeliveries(c, claim, a), nil
+		p := k.progressOfRedeliveries(c, claim, a)
+		if p.left == 0 || a.Release || !c.HoldsLanes(claim.Number) {
+			return p, nil
+		}
+		return p, k.nameHeldLanes(ctx, c, p.ack.Steps)
 	}
 	return k.progressOfLanes(ctx, c, claim, a, pointer)
 }

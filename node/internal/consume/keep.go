@@ -11,6 +11,9 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
+// errCannotGiveBack means that a claim can't be replaced, although its other events shouldn't start.
+var errCannotGiveBack = errors.New("the claim can't give its events back")
+
 // keep applies an ack, and gives back the lanes that aren't in a.Keep. The state machine can't shrink
 // a claim, so one entry ends the claim and grants a smaller one. No other worker can get the kept
 // lanes in between.
@@ -28,10 +31,10 @@ func (k *Keeper) keep(ctx context.Context, name string, a wire.Ack) (wire.Acked,
 			return k.ack(ctx, name, wire.Ack{Claim: number, Through: a.Through})
 		}
 		operations, err := k.planReplacement(ctx, state, c, &a)
-		if errors.Is(err, oncelog.ErrTrimmed) {
+		if errors.Is(err, oncelog.ErrTrimmed) || errors.Is(err, errCannotGiveBack) {
 			acked, err := k.ack(ctx, name, a)
-			// Nobody can count the removed events. With a full count, a Go worker would keep starting events
-			// however old the claim is, and it only has to finish the running ones.
+			// With a full count, a Go worker would keep starting events however old the claim is, and it only
+			// has to finish the running ones.
 			acked.Left = min(acked.Left, 1)
 			return acked, err
 		}
@@ -52,8 +55,14 @@ func (k *Keeper) keep(ctx context.Context, name string, a wire.Ack) (wire.Acked,
 // replacementOf returns the number of the claim that seems to have replaced the claim of an ack, or 0.
 func replacementOf(c *consumer.Consumer, a *wire.Ack) uint64 {
 	number := claimOf(c, a.Member)
-	if number <= a.Claim || c.Claim(a.Claim) != nil || len(c.Claim(number).Redeliveries) > 0 {
+	if number <= a.Claim || c.Claim(a.Claim) != nil {
 		return 0
+	}
+	if events := c.Claim(number).Redeliveries; len(events) > 0 {
+		if slices.ContainsFunc(events, isGivenBack(a)) {
+			return 0
+		}
+		return number
 	}
 	for i, lane := range c.Lanes {
 		if lane.Claim == number && !slices.Contains(a.Keep, i) {
@@ -70,6 +79,9 @@ func (k *Keeper) checkReplacement(ctx context.Context, c *consumer.Consumer, cla
 	// Such an ack would have left nothing to replace. The read below misses that if retention has removed the events.
 	if a.Through >= claim.Through {
 		return oncelog.ErrClaimLost
+	}
+	if len(claim.Redeliveries) > 0 { // A seek doesn't bring separate events back.
+		return nil
 	}
 	renewal := &wire.Ack{Claim: claim.Number}
 	defer k.renewDuring(ctx, c.Name, renewal)()
@@ -107,8 +119,11 @@ func (k *Keeper) planReplacement(
 	}
 	after := change.Find(c.Name)
 	claim := after.Claim(a.Claim)
+	if claim != nil && len(claim.Redeliveries) > 0 {
+		return k.planSeparateReplacement(ctx, change, *p.ack, a)
+	}
 	// The state machine would end the claim without granting another one, or with other events.
-	if claim == nil || len(claim.Redeliveries) > 0 || after.IsBlocked() || claim.Selection != consumer.SelectionOf(&after.Settings) {
+	if claim == nil || after.IsBlocked() || claim.Selection != consumer.SelectionOf(&after.Settings) {
 		return nil, nil
 	}
 	take := consumer.Take{Name: c.Name, Member: a.Member, Selection: claim.Selection, Through: claim.Through}

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"context"
 	"slices"
 	"sync"
 
@@ -85,4 +86,28 @@ func (k *knownLanes) add(id uint64, lane uint8) {
 		clear(k.byID)
 	}
 	k.byID[id] = lane
+}
+
+// realLane returns the lane of an event, unless the event is gone.
+func (k *Keeper) realLane(ctx context.Context, c *consumer.Consumer, id uint64) (lane uint8, found bool, _ error) {
+	r, found, err := k.event(ctx, new(oncelog.ConsumerSettings), id)
+	if !found {
+		return 0, false, err
+	}
+	sorter := newSorter(&c.Settings)
+	return uint8(sorter.lane(&r)), true, nil
+}
+
+// nameHeldLanes adds their lanes to the steps of individual events, which frees those lanes before the claim ends.
+func (k *Keeper) nameHeldLanes(ctx context.Context, c *consumer.Consumer, steps []consumer.Step) error {
+	for i, s := range steps {
+		lane, found, err := k.realLane(ctx, c, max(s.Done, s.Failed))
+		if err != nil {
+			return err
+		}
+		if found {
+			steps[i].Lane, steps[i].Seen = lane, consumer.HeldLane
+		}
+	}
+	return nil
 }

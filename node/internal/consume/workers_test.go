@@ -401,7 +401,52 @@ func TestAClaimThatCannotShrinkContinuesNextToItsSlowJob(t *testing.T) {
 	})
 }
 
-// Such a claim can't shrink either, but a pause must stop it.
+// retrying returns a team with a retried dead letter for each source.
+func retrying(t *testing.T, sources ...string) *team {
+	t.Helper()
+	tm := withKeys(t, sources...)
+	failing := tm.start(func(context.Context, *teamWorker, client.Delivery) error { return oncelog.GiveUp(errors.New("down")) })
+	time.Sleep(time.Minute)
+	require.NoError(t, failing.stop())
+	_, err := tm.RetryDeadLetters(t.Context(), "c", nil)
+	require.NoError(t, err)
+	return tm
+}
+
+func TestASlowRetriedLetterOnlyHoldsUpItsOwnKey(t *testing.T) {
+	for name, others := range map[string]time.Duration{"finished letters": ms, "waiting letters": 1500 * ms} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				tm := retrying(t, "a", "b", "c", "d", "e")
+				var jobs starts
+				tm.start(jobs.taking(func(e client.Delivery) time.Duration {
+					return map[bool]time.Duration{true: time.Minute, false: others}[e.ID == 1]
+				}), client.Concurrency(2))
+				time.Sleep(100 * ms)
+				tm.publish("a", "b", "e")
+				time.Sleep(20 * time.Second)
+				require.ElementsMatch(t, []uint64{1, 2, 3, 4, 5, 7, 8}, jobs.since(tm.begun))
+				time.Sleep(time.Minute)
+				require.ElementsMatch(t, []uint64{1, 2, 3, 4, 5, 6, 7, 8}, jobs.since(tm.begun))
+			})
+		})
+	}
+}
+
+func TestKeepForSeparateEventsCanBeRetried(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := retrying(t, "a", "b", "c")
+		got := tm.claimAs("m", 0)
+		require.Equal(t, []uint64{1, 2, 3}, positions(got))
+		keep := wire.Ack{Claim: got.Claim, Events: []uint64{1}, Through: 1, Keep: []int{got.Events[1].Lane}, Member: "m"}
+		kept := tm.mustAck(keep)
+		require.NotEqual(t, got.Claim, kept.Claim)
+		require.Equal(t, kept, tm.mustAck(keep), "a retry after a lost response")
+		require.Equal(t, []uint64{3}, positions(tm.claimAs("other", 0)))
+		require.Zero(t, tm.mustAck(wire.Ack{Claim: kept.Claim, Events: []uint64{1, 2}, Through: 2}).Left)
+	})
+}
+
 func TestAPauseStopsAClaimOfRetriedLetters(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		tm := newTeam(t, oncelog.ConsumerSettings{}, 16, 1, 3*ms)

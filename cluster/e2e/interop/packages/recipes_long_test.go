@@ -68,5 +68,13 @@ func TestTheRecipesForJobs(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
 	skipUnless(t, canImport(t, python, "freezegun"))
-	t.Log(run(t, "", environment(binary(t)), python, "testdata/jobs_test.py"))
+	// Each test gets its own time limit, because a busy machine needs minutes for all of them.
+	tests := regexp.MustCompile(`def (test_\w+)`).FindAllStringSubmatch(document(t, "cluster/e2e/interop/packages/testdata/jobs_test.py"), -1)
+	require.NotEmpty(t, tests)
+	for _, test := range tests {
+		t.Run(test[1], func(t *testing.T) {
+			t.Parallel()
+			run(t, "", environment(binary(t)), python, "testdata/jobs_test.py", "Recipes."+test[1])
+		})
+	}
 }

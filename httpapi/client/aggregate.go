@@ -35,6 +35,7 @@ func (c *Client) Aggregate(
 
 // CheckRemoved returns an [*oncelog.TrimmedError] if retention has removed events that were probably in the time range of q, even
 // if that range has no start or no end. It only goes by q's topics, its conditions on topic, Since and Until, and scans nothing.
+// If only events with dates after their arrival can have been in the range, [OnWarning] gets a warning instead.
 func (c *Client) CheckRemoved(ctx context.Context, q oncelog.Query, consistency oncelog.Consistency) error {
 	// A node would search its events for the field of any other condition.
 	where := slices.DeleteFunc(slices.Clone(q.Where), func(condition string) bool { return !onTopic.MatchString(condition) })
@@ -43,7 +44,14 @@ func (c *Client) CheckRemoved(ctx context.Context, q oncelog.Query, consistency 
 	if q.Since.IsZero() {
 		nothing.Since = time.Date(oncelog.MinYear, time.January, 1, 0, 0, 0, 0, time.UTC)
 	}
-	_, err := c.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, consistency)
+	totals, err := c.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, consistency)
+	if warn, ok := ctx.Value(warningKey{}).(func(oncelog.Warning)); ok {
+		for _, w := range totals.Warnings {
+			if w.Code == oncelog.WarnRemoved {
+				warn(w)
+			}
+		}
+	}
 	return err
 }
 

@@ -40,7 +40,11 @@ func (t *meterTxn) noteUnseenTimes(m *meter.State) error {
 		if err != nil {
 			return err
 		}
-		all = all.Union(times.Plausible())
+		span := times.Plausible()
+		if span.IsEmpty() && times.Least <= layout.InstantOf(m.Created) { // The sender's clock was ahead, but those dates have come.
+			span = times.Span
+		}
+		all = all.Union(span)
 	}
 	value := binary.BigEndian.AppendUint64(nil, uint64(all.Least))
 	value = binary.BigEndian.AppendUint64(value, uint64(all.Greatest))

@@ -118,3 +118,17 @@ func TestRefundStopsAtRemovedCharges(t *testing.T) {
 	require.Empty(t, run("refund -t usage --since 2030-01-17 --dry-run").err)
 	require.Empty(t, run("refund -t usage --event-id kept --dry-run").err)
 }
+
+func TestRemovedEventsThatWereDatedAheadStillGetAWarning(t *testing.T) {
+	testenv.SkipShort(t)
+	t.Parallel()
+	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithClock(time.Date(2030, 1, 15, 0, 0, 0, 0, time.UTC)))
+	run := commandsAt(t, c.URLs()[0])
+	require.NoError(t, c.Client().SetRetention(t.Context(), oncelog.RetentionRule{Topic: "usage", MaxAge: time.Hour}))
+	run(`publish -t usage --timestamp 2030-01-15T06:00:00Z {"usd":1}`)
+	c.Advance(48 * time.Hour)
+	run(`publish -t usage --timestamp 2030-01-15T06:00:00Z {"usd":2}`)
+	run("meter create bill -t usage,refund --sum usd --window day --yes")
+	require.Contains(t, run("meter show bill --at 2030-01-15").err, "only complete from")
+	require.Regexp(t, "warning: .*retention", run("refund -t usage --since 2030-01-15T05:00:00Z --until 2030-01-16 --dry-run").err)
+}

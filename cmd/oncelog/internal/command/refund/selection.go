@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/internal/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -58,6 +59,9 @@ func (o *command) checkRemoved(ctx context.Context) error {
 	if q := &o.Query; q.Partial || q.After > 0 || q.Whole > 0 {
 		return nil
 	}
+	ctx = client.OnWarning(ctx, func(oncelog.Warning) {
+		o.warn("retention may have removed some of these charges, if they were dated after their arrival; those stay unrefunded")
+	})
 	if err := o.log.CheckRemoved(ctx, o.Query, oncelog.Linearizable); err != nil {
 		return fmt.Errorf("nothing was refunded: %w", err)
 	}

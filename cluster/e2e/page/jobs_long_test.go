@@ -43,7 +43,7 @@ func TestPageShowsAnEventsJobsAndRunsThemNow(t *testing.T) {
 	page.Await(browsertest.Rows(".jobs li"), hooks+`\nreminders\|waiting\|?`)
 	page.Click("Run event 1 now for hooks")
 	page.ClickOn("#confirm-yes")
-	page.Await(browsertest.Rows(".jobs li"), `hooks\|waiting\|?\nreminders\|waiting\|?`)
+	page.Await(browsertest.Rows(".jobs li"), `hooks\|failing\|1 failed attempt, due now\|.*waits for a worker\nreminders\|waiting\|?`)
 
 	page.ClickOn(`.jobs a[href$="hooks"]`)
 	page.Await(browsertest.Text("#consumer h2"), "hooks")

@@ -34,7 +34,7 @@ function item(job, refresh) {
   const { name, state, attempts, reason, due_at: due } = job;
   const seconds = (Date.parse(due) - Date.now()) / 1000;
   const details = [attempts > 0 && several(attempts, 'failed attempt'), due && (seconds > 0 ? `due in ${age(seconds)}` : 'due now')];
-  const canRun = may('consume') && ['postponed', 'failing', 'dead'].includes(state);
+  const canRun = may('consume') && (state === 'dead' || ['postponed', 'failing'].includes(state) && seconds > 0);
   return h('li', {},
     may('consume') ? h('a', { href: linkTo({ view: 'consumers', name }) }, name) : h('b', {}, name),
     h('span', { class: ['failing', 'dead'].includes(state) && 'care' }, state),

@@ -402,3 +402,68 @@ func TestRetryingALetterWhoseEventIsGoneChangesNothing(t *testing.T) {
 		require.Zero(t, q.state().Dead)
 	})
 }
+
+func TestALongPauseIsAFailureLikeAnyOther(t *testing.T) {
+	t.Parallel()
+	for after, want := range map[uint64][]uint64{0: {1, 2}, 2: nil} {
+		inQueue(t, oncelog.ConsumerSettings{}, 2, func(t *testing.T, q queue) {
+			q.fail(wire.Failure{Reason: "down", Retry: new(time.Hour)})
+			require.Equal(t, []uint64{2}, q.work())
+			require.Zero(t, q.state().Done, "a successor must get the event")
+			short := []oncelog.RetentionRule{{MaxAge: 10 * time.Minute}}
+			require.NoError(t, q.n.consumers.CheckRules(t.Context(), nil, short))
+
+			_, err := q.n.consumers.SeekConsumer(t.Context(), "jobs", after)
+			require.NoError(t, err)
+			require.ElementsMatch(t, want, q.work())
+			require.Zero(t, q.state().Failing)
+		})
+	}
+}
+
+func TestOneKeysDueEventsHoldUpNoOtherKey(t *testing.T) {
+	t.Parallel()
+	inQueue(t, oncelog.ConsumerSettings{Key: "topic", Lanes: oncelog.MaxLanes}, 600, func(t *testing.T, q queue) {
+		other := someEvent("other")
+		other.Topic = "other"
+		_, err := q.n.Publish(t.Context(), other)
+		require.NoError(t, err)
+		date := time.Now().Add(time.Minute)
+		for got := q.claim(0); got.Claim > 0; got = q.claim(0) {
+			ack := wire.Ack{Claim: got.Claim, Through: got.Through}
+			for _, e := range got.Events {
+				ack.Postponed = append(ack.Postponed, wire.Postponement{ID: e.ID, Until: date})
+			}
+			q.ack(ack)
+		}
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 1, q.claimAs("slow", false).Events[0].ID)
+		got, err := q.n.consumers.Claim(t.Context(), "jobs", wire.ClaimRequest{Member: "idle", Wait: time.Second})
+		require.NoError(t, err)
+		require.Len(t, got.Events, 1)
+		require.EqualValues(t, 601, got.Events[0].ID)
+	})
+}
+
+func TestASuspectLetterInABusyLaneHoldsUpNoOtherLane(t *testing.T) {
+	t.Parallel()
+	inQueue(t, oncelog.ConsumerSettings{Key: "topic", Lanes: oncelog.MaxLanes}, 1, func(t *testing.T, q queue) {
+		other := someEvent("other")
+		other.Topic = "other"
+		_, err := q.n.Publish(t.Context(), other)
+		require.NoError(t, err)
+		q.fail(wire.Failure{GiveUp: true})
+		q.fail(wire.Failure{GiveUp: true})
+		require.EqualValues(t, 2, q.retry(1, 2))
+		require.Len(t, q.claimAs("crashed", false).Events, 2)
+		time.Sleep(2 * oncelog.DefaultLease)
+		q.publish(2, 2)
+		var ids []uint64
+		for i := range 3 {
+			for _, e := range q.claimAs(fmt.Sprint("worker", i), false).Events {
+				ids = append(ids, e.ID)
+			}
+		}
+		require.Contains(t, ids, uint64(2))
+	})
+}

@@ -18,6 +18,7 @@ type shelver struct {
 	*wallet
 	random *rand.Rand
 	dates  map[uint64]uint64
+	failed map[uint64]bool
 }
 
 func (s *shelver) must(o Operation) { require.NoError(s.t, s.try(o)) }
@@ -26,13 +27,23 @@ func (s *shelver) consumer() *consumer.Consumer { return s.fsm.Consumers().Find(
 
 func (s *shelver) create() {
 	s.must(NewPutConsumer(consumer.Put{Name: "c", Settings: oncelog.ConsumerSettings{Lanes: 2}, Tracks: true}))
-	s.dates = make(map[uint64]uint64)
+	s.dates, s.failed = make(map[uint64]uint64), make(map[uint64]bool)
 }
 
-// postpone moves the consumer back, so the event may already be on the shelf. It fails in half of the cases.
+// postpone moves the consumer back, so the event may already be on the shelf.
 func (s *shelver) postpone() {
-	p := consumer.Postponed{Place: consumer.Place{Until: 1 + s.random.Uint64N(50), ID: 1 + s.random.Uint64N(20)}}
+	s.seek()
+	s.shelve()
+}
+
+func (s *shelver) seek() {
 	s.must(NewSeekConsumer(consumer.Seek{Name: "c"}))
+	maps.DeleteFunc(s.dates, func(id, _ uint64) bool { return s.failed[id] })
+}
+
+// shelve follows a seek. The event fails in half of the cases.
+func (s *shelver) shelve() {
+	p := consumer.Postponed{Place: consumer.Place{Until: 1 + s.random.Uint64N(50), ID: 1 + s.random.Uint64N(20)}}
 	selection := consumer.SelectionOf(&s.consumer().Settings)
 	s.must(NewTakeLanes(consumer.Take{Name: "c", Member: "m", Selection: selection, Through: p.ID, Lanes: []consumer.SeenLane{{}}}))
 	ack := consumer.Ack{Name: "c", Claim: s.fsm.Consumers().LastClaim, Steps: []consumer.Step{{Failed: p.ID, Reason: "down", Until: p.Until}}}
@@ -40,18 +51,19 @@ func (s *shelver) postpone() {
 		ack.Steps, ack.Postponed = []consumer.Step{{Done: p.ID}}, []consumer.Postponement{{Postponed: p}}
 	}
 	s.must(NewAckClaim(ack))
-	s.dates[p.ID] = p.Until
+	s.dates[p.ID], s.failed[p.ID] = p.Until, ack.Postponed == nil
 }
 
 // wake plans like a node, and lets another event arrive before the plan does.
 func (s *shelver) wake() {
+	s.seek()
 	c := s.consumer()
 	w := consumer.Wake{Name: "c", Version: c.Shelf.Version, AreFirst: true, Events: s.read(c.Shelf.Floor)}
 	w.Events = w.Events[:min(len(w.Events), 3)]
 	if len(w.Events) == 0 {
 		return
 	}
-	s.postpone()
+	s.shelve()
 	s.must(NewWakeEvents(w))
 	require.ErrorIs(s.t, s.try(NewWakeEvents(w)), consumer.ErrChanged, "no event is woken twice")
 	for _, p := range w.Events {

@@ -341,7 +341,7 @@ func (c *Change) Delete(d *Delete) (uint64, error) {
 
 // Seek moves all lanes and ends all claims. Events that were set aside are delivered again with the
 // others if the consumer moves to a position before them. Otherwise, they are skipped, unless they were dead letters
-// or postponed. The shelf stays as it is.
+// or postponed. The shelf only keeps the events that haven't failed.
 func (c *Change) Seek(s *Seek) (uint64, error) {
 	own := c.edit(s.Name)
 	if own == nil {
@@ -353,6 +353,10 @@ func (c *Change) Seek(s *Seek) (uint64, error) {
 	own.Claims = nil
 	own.Whole = s.Whole
 	c.forget(own, func(f *Failing) bool { return !f.WasDead || f.ID > s.After })
+	if own.HasShelf() {
+		own.Shelf.Version++
+		c.Moves = append(c.Moves, Move{Consumer: s.Name, RemoveFailures: true})
+	}
 	return 0, nil
 }
 
@@ -385,6 +389,10 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	if own.IsPaused() { // A worker can still shrink its claim, or its running jobs would be lost.
 		wanted = slices.DeleteFunc(slices.Clone(wanted), func(l SeenLane) bool { return !own.holds(p, l.Lane) })
 	}
+	var isKept [maxLanes]bool // even if a dead letter has reserved the lane
+	for _, l := range wanted {
+		isKept[l.Lane] = int(l.Lane) < len(own.Lanes) && c.Tick < own.Lanes[l.Lane].Wait && own.holds(p, l.Lane)
+	}
 	for _, claim := range slices.Clone(own.Claims) {
 		if claim.Member == p.Member {
 			c.suspectWoken(own, &claim)
@@ -400,7 +408,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 		lane := &own.Lanes[l.Lane]
 		c.expireHolder(own, lane)
 		suspect := lane.Done < lane.Suspect
-		if lane.Done == l.Done && lane.Claim == 0 && c.Tick >= lane.Wait && (!suspect || p.Alone) {
+		if lane.Done == l.Done && lane.Claim == 0 && (c.Tick >= lane.Wait || isKept[l.Lane]) && (!suspect || p.Alone) {
 			lane.Claim = number
 			granted = true
 		}

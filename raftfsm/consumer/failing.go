@@ -350,6 +350,7 @@ func (c *Change) redeliver(own *Consumer, t *Take, number uint64) (granted []Red
 		}
 		if len(t.Held) > 0 && !c.hold(own, t.Held[i], number) {
 			if t.Dead {
+				c.reserve(own, t.Held[i])
 				break // Its worker would pass over this letter if it got a later one.
 			}
 			continue
@@ -380,7 +381,18 @@ func (c *Change) hold(own *Consumer, number uint8, claim uint64) bool {
 		return false
 	}
 	lane.Claim = claim
+	if lane.Fails == 0 {
+		lane.Wait = 0 // It may have been reserved.
+	}
 	return true
+}
+
+// reserve keeps a busy lane free for a dead letter for some seconds, in case its claim ends.
+func (c *Change) reserve(own *Consumer, number uint8) {
+	const milliseconds = 5000
+	if int(number) < len(own.Lanes) {
+		own.Lanes[number].Wait = max(own.Lanes[number].Wait, c.Tick+milliseconds)
+	}
 }
 
 // HeldLane is the [Step.Seen] of a separate event whose step names the lane that the event holds.

@@ -73,7 +73,8 @@ type Move struct {
 	Add *Shelved
 	// Remove and Clear have the positions of events that needn't be on the shelf. Clear gives those with a reason [ClearedReason].
 	Remove, Clear []uint64
-	RemoveAll     bool
+	// RemoveFailures only removes the events that have a reason.
+	RemoveAll, RemoveFailures bool
 }
 
 // Wake gives events on a shelf back to the workers.

@@ -3,6 +3,9 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -93,6 +96,8 @@ func (t *txn) move(m *consumer.Move) error {
 		return err
 	case m.RemoveAll:
 		return s.empty()
+	case m.RemoveFailures:
+		return s.removeFailures(t.db)
 	case m.Add != nil:
 		if err := s.visit(t.db, []uint64{m.Add.ID}, s.remove); err != nil {
 			return err
@@ -159,6 +164,24 @@ func (s *shelfTxn) clearReason(e *consumer.Shelved) error {
 	cleared := *e
 	cleared.Reason = consumer.ClearedReason
 	return s.add(&cleared)
+}
+
+func (s *shelfTxn) removeFailures(db pebble.Reader) error {
+	if s.failed == 0 {
+		return nil
+	}
+	ids, err := view.Iterate(db, boundsOf(shelfRange(kindReason, s.name)), func(it *pebble.Iterator) ([]uint64, error) {
+		return readFailures(it, s.name, 0, math.MaxInt), nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.visit(db, slices.AppendSeq(ids, maps.Keys(s.changed)), func(e *consumer.Shelved) error {
+		if e.Reason == "" {
+			return nil
+		}
+		return s.remove(e)
+	})
 }
 
 func (s *shelfTxn) empty() error {

@@ -85,12 +85,16 @@ func (s *Store) CountShelved(name string) (all, failed uint64, err error) {
 
 // ShelvedFailures returns the positions of up to most of a consumer's postponed events that have failed, after a position.
 func (s *Store) ShelvedFailures(name string, after uint64, most int) ([]uint64, error) {
-	return readShelf(s, shelfRange(kindReason, name), func(_ pebble.Reader, it *pebble.Iterator) (ids []uint64, _ error) {
-		for ok := it.SeekGE(shelfKey(kindReason, name, after+1)); ok && len(ids) < most; ok = it.Next() {
-			ids = append(ids, binary.BigEndian.Uint64(it.Key()[len(it.Key())-8:]))
-		}
-		return ids, nil
+	return readShelf(s, shelfRange(kindReason, name), func(_ pebble.Reader, it *pebble.Iterator) ([]uint64, error) {
+		return readFailures(it, name, after, most), nil
 	})
+}
+
+func readFailures(it *pebble.Iterator, name string, after uint64, most int) (ids []uint64) {
+	for ok := it.SeekGE(shelfKey(kindReason, name, after+1)); ok && len(ids) < most; ok = it.Next() {
+		ids = append(ids, binary.BigEndian.Uint64(it.Key()[len(it.Key())-8:]))
+	}
+	return ids
 }
 
 // VisitShelf calls visit with a consumer's postponed events from a place on, sorted by date. visit must not use the store.

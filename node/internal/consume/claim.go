@@ -296,7 +296,7 @@ func (k *Keeper) offer(ctx context.Context, d demand, ack *wire.Ack) (offer, err
 		operations = []raftfsm.Operation{raftfsm.NewAckClaim(ending)}
 		after = change.Find(d.name)
 	}
-	o, err := k.choose(ctx, d, before, after, state.LastClaim%redeliverEvery == 0)
+	o, err := k.choose(ctx, d, before, after, startsWithRedeliveries(before, state.LastClaim))
 	o.ack, o.seen.consumer = operations, before
 	if ack == nil {
 		o.abandoned = before.Claim(claimOf(before, d.member))

@@ -22,6 +22,11 @@ func (k *Keeper) showShelf(shown *oncelog.Consumer, c *consumer.Consumer) {
 	all, failed, _ := k.Store.CountShelved(c.Name)
 	shown.Postponed = all - failed
 	shown.Failing += int(failed)
+	if failed > 0 {
+		if first, _ := k.Store.ShelvedFailures(c.Name, 0, 1); len(first) > 0 {
+			shown.Done = min(shown.Done, first[0]-1)
+		}
+	}
 	now, due := millisOf(k.Earliest()), uint64(0)
 	_ = k.Store.VisitShelf(c.Name, c.Shelf.Floor, func(p consumer.Postponed) (more bool) {
 		if p.Until > now {

@@ -179,7 +179,8 @@ func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 		NextDue: m.nextDue, PausedAt: timeOf(c.PausedAt), LastDone: timeOf(c.LastDone), LagIsPartial: m.isPartial,
 	}
 	// If a retried letter moved Done back, a sink would repeat all later events after a failover.
-	if i := slices.IndexFunc(c.Failing, func(f consumer.Failing) bool { return f.Aside && !f.WasDead }); i >= 0 {
+	holdsBack := func(f consumer.Failing) bool { return f.Aside && (!f.WasDead || f.WasPostponed && f.Attempts > 0) }
+	if i := slices.IndexFunc(c.Failing, holdsBack); i >= 0 {
 		shown.Done = min(shown.Done, c.Failing[i].ID-1)
 	}
 	shown.Oldest = earlierOf(m.oldest, m.aside)

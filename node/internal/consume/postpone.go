@@ -133,11 +133,17 @@ func (k *Keeper) checkShelf(ctx context.Context, name string, age time.Duration,
 		case err != nil:
 			return err
 		case !found:
-		case expiresBefore(&r, after(r.Topic), *next) && !expiresBefore(&r, before(r.Topic), *next):
+		case expiresBefore(&r, after(r.Topic), *next) && !expiresBefore(&r, before(r.Topic), *next) && !k.isShelvedFailure(name, last):
 			return fmt.Errorf("%w: the rule would remove event %d before %s, the date until which the consumer %s has postponed it; "+
 				"choose a longer max-age, or run or drop such events first", oncelog.ErrRefused, last, dateOf(*next).Format(time.RFC3339), name)
 		default:
 			safe = r.ProcessedAt.Add(age)
 		}
 	}
+}
+
+// isShelvedFailure reports whether an event only waits for its next attempt. Nobody has chosen its date, so it stops no rule.
+func (k *Keeper) isShelvedFailure(name string, id uint64) bool {
+	e, _ := k.Store.Shelved(name, id)
+	return e != nil && e.Reason != ""
 }

@@ -15,6 +15,14 @@ import (
 // start with the lanes. This way, neither failing events nor a long backlog can block the rest.
 const redeliverEvery = 4
 
+// startsWithRedeliveries reports whether the claim after the last one prefers the events that were set aside.
+func startsWithRedeliveries(c *consumer.Consumer, lastClaim uint64) bool {
+	if c.KeepsOrder() { // Such a claim only has one event per lane, so it takes more of them to make the same progress.
+		return lastClaim%(2*redeliverEvery) != 1
+	}
+	return lastClaim%redeliverEvery == 0
+}
+
 // laneOf returns the lane number for an event that is claimed individually. Regular lanes never use
 // this number, so workers that track a position per lane don't mistake the event for an old one.
 // The number fits into 32 bits.
@@ -35,12 +43,15 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 		ids = k.deadAfter(c, d.after)
 		selected = new(oncelog.ConsumerSettings) // The consumer may have had other topics.
 	} else {
-		ids = k.due(c)
+		ids = c.Unclaimed(k.now())
 	}
 	if len(ids) == 0 {
 		return o, nil
 	}
 	turns := k.turnsOf(c, d.member)
+	if !d.dead {
+		ids = k.suspectFirst(ctx, c, turns, ids)
+	}
 	switch {
 	case d.dead: // Their worker passes over any letter before the last one that it gets.
 	case turns != nil:
@@ -50,11 +61,12 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 	}
 	size := 0
 	err = k.visitEvents(ctx, selected, ids, func(i int, r *oncelog.Record) (more bool) {
+		isFirstLetter := d.dead && len(o.events) == 0
 		switch {
 		case r == nil && d.dead:
 		case r == nil:
 			take.Gone = append(take.Gone, ids[i])
-		case turns != nil && !turns.take(r):
+		case turns != nil && !turns.take(r) && (!isFirstLetter || !k.reserve(ctx, c, turns, r)):
 			o.seen.isHeldUp = d.dead
 			return !d.dead
 		default:
@@ -94,17 +106,24 @@ func (k *Keeper) addRedeliveries(c *consumer.Consumer, o *offer) error {
 	return nil
 }
 
-// due returns a consumer's set-aside events that can be retried now. An event that may have crashed
-// its worker is returned alone.
-func (k *Keeper) due(c *consumer.Consumer) []uint64 {
-	ids := c.Unclaimed(k.now())
+// suspectFirst returns the first event that may have crashed its worker and whose lane is free, because it must run alone.
+// If there is none, it returns the events that aren't suspect. turns may be nil.
+func (k *Keeper) suspectFirst(ctx context.Context, c *consumer.Consumer, turns *turns, ids []uint64) []uint64 {
 	for _, f := range c.Failing {
 		if !f.Suspect {
 			continue
 		}
-		if _, isDue := slices.BinarySearch(ids, f.ID); isDue {
+		i, isDue := slices.BinarySearch(ids, f.ID)
+		if !isDue {
+			continue
+		}
+		if turns == nil {
 			return []uint64{f.ID}
 		}
+		if lane, found, _ := k.realLane(ctx, c, f.ID); !found || turns.isFree[lane] { // The offer runs into the same error.
+			return []uint64{f.ID}
+		}
+		ids = slices.Delete(ids, i, i+1)
 	}
 	return ids
 }

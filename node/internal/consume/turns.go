@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -110,4 +111,15 @@ func (k *Keeper) nameHeldLanes(ctx context.Context, c *consumer.Consumer, steps 
 		}
 	}
 	return nil
+}
+
+// reserve asks for a dead letter's lane although it's busy, and reports whether it has. The state machine then keeps other
+// workers from taking that lane again, which they could otherwise do forever.
+func (k *Keeper) reserve(ctx context.Context, c *consumer.Consumer, t *turns, r *oncelog.Record) bool {
+	lane := uint8(t.sorter.lane(r))
+	if c.Lanes[lane].Wait > k.now() || k.CheckKind(ctx, raftfsm.KindPostponed) != nil {
+		return false
+	}
+	t.taken = append(t.taken, lane)
+	return true
 }

@@ -11,9 +11,17 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
-// needsWaking reports whether a consumer could use more events from its shelf. A few hundred keep its workers busy.
+// mostAwakeInOrder leaves room in the consumer's memory for dead letters that are retried.
+const mostAwakeInOrder = 5000
+
+// needsWaking reports whether a consumer could use more events from its shelf. A few hundred keep its workers busy,
+// unless those all wait for one lane.
 func (k *Keeper) needsWaking(c *consumer.Consumer) bool {
-	return c.HasShelf() && !c.IsStopped() && c.RoomAside() > 0 && len(c.Unclaimed(k.now())) < consumer.MaxWoken
+	enough := consumer.MaxWoken
+	if c.KeepsOrder() {
+		enough = mostAwakeInOrder
+	}
+	return c.HasShelf() && !c.IsStopped() && c.RoomAside() > 0 && len(c.Unclaimed(k.now())) < enough
 }
 
 // wake gives a consumer's due events back to its workers. No background job does that: it's part of a worker's request.

@@ -604,3 +604,40 @@ func TestRetentionMayRemoveAFailedEventWhoseRetryHasSucceeded(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersGetTheirLanesNextToABacklog(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := withKeys(t, "a", "b")
+		failing := tm.start(func(context.Context, *teamWorker, client.Delivery) error { return oncelog.GiveUp(errors.New("down")) })
+		time.Sleep(time.Minute)
+		require.NoError(t, failing.stop())
+		tm.publish(slices.Repeat([]string{"a", "b"}, 50)...)
+		var jobs starts
+		tm.start(jobs.taking(always(7 * time.Second)))
+		time.Sleep(time.Second)
+
+		for id := range uint64(2) {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			got, err := tm.Claim(ctx, "c", wire.ClaimRequest{Member: "dead", Dead: true, Limit: 1})
+			cancel()
+			require.NoError(t, err)
+			require.Equal(t, []uint64{id + 1}, positions(got))
+			tm.mustAck(wire.Ack{Claim: got.Claim, Through: got.Through})
+		}
+		time.Sleep(time.Hour)
+		require.Len(t, jobs.since(tm.begun), 100, "no job is repeated")
+	})
+}
+
+func TestTheRetriedLettersOfOneLaneKeepUpWithItsBacklog(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		tm := retrying(t, slices.Repeat([]string{"a"}, 32)...)
+		tm.publish(slices.Repeat([]string{"a"}, 900)...)
+		var jobs starts
+		tm.start(jobs.taking(always(40 * ms)))
+		time.Sleep(15 * time.Second)
+		started := jobs.since(tm.begun)
+		require.Contains(t, started, uint64(32))
+		require.Contains(t, started, uint64(33))
+	})
+}

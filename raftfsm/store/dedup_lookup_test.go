@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -313,7 +314,11 @@ func requireDamageIsNoticed(t *testing.T, budget int64, parts int) {
 	for back := int64(1); back <= file.Size(); back += 10 + back/10 {
 		backs = append(backs, back)
 	}
-	for _, back := range someOf(t, backs) {
+	some := someOf(t, backs)
+	for i, back := range slices.Concat(some, backs) {
+		if i >= len(some) && noticed > 0 { // A sample can miss all bytes that a lookup reads.
+			break
+		}
 		disk := intact.CrashClone(vfs.CrashCloneCfg{})
 		s, err := openUncompared(t, disk, budget)
 		require.NoError(t, err)

@@ -198,7 +198,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2:  "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		16: "unknown format version 16; this program knows 3 to 15",
+		17: "unknown format version 17; this program knows 3 to 16",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

@@ -7,6 +7,12 @@ import { h, update } from './dom.js';
 import { age, several } from './format.js';
 import { may } from './session.js';
 
+const consequences = {
+  postponed: 'A worker gets the event without waiting for its date. If the handler checks that date, it may postpone the event again.',
+  failing: 'A worker tries the event again now. If it fails, that counts as an attempt.',
+  dead: 'A worker gets the event again, with no attempt used.',
+};
+
 const matches = (pattern, topic) => pattern.endsWith('*') ? topic.startsWith(pattern.slice(0, -1)) : topic === pattern;
 
 // watchJobs keeps the jobs of an event up to date in an element, until signal aborts.
@@ -43,7 +49,7 @@ function item(job, refresh) {
     reason && h('p', {}, reason));
 }
 
-function runButton({ name, id }, refresh) {
+function runButton({ name, id, state }, refresh) {
   const act = async () => {
     const { retried, gone } = await (await post(`consumers/${name}/dead/retry`, JSON.stringify({ ids: [id] }))).json();
     if (gone) throw new Error('Retention has removed the event, or the consumer no longer selects it.');
@@ -51,6 +57,6 @@ function runButton({ name, id }, refresh) {
     if (!retried) throw new Error("Its next attempt can't be moved. It's either due within a minute, or holds up its lane until then.");
   };
   const label = `Run event ${id} now for ${name}`;
-  const consequence = 'A worker gets the event without waiting for its date. If the handler checks that date, it may postpone the event again.';
+  const consequence = consequences[state];
   return h('button', { type: 'button', 'aria-label': label, click: () => confirm({ question: `${label}?`, consequence, verb: 'Run', act }) }, 'Run now');
 }

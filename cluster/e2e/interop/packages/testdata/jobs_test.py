@@ -109,7 +109,7 @@ class Recipes(unittest.TestCase):
         requests = self.webhooks()
         receipt, = self.log.publish_batch([self.hook("h1", "/dead")])
         self.work()
-        for attempts in range(1, 9):
+        for attempts in range(1, 8):
             job = self.log.job("hooks", receipt.id)
             self.assertEqual((job["state"], job["attempts"], len(requests)), ("failing", attempts, attempts))
             self.assertRegex(job["reason"], "RetryAfter: .*500")

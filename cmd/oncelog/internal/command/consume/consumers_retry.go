@@ -22,7 +22,9 @@ func newConsumersDeadRetry(c *console.Console) *cobra.Command {
 		Use:   "retry NAME ID...|--all",
 		Short: "Retry dead letters, or run postponed events now",
 		Long: `Give dead letters back to the consumer's workers, with no attempt used.
-The ID of a postponed event makes it run now. --all only affects dead letters.
+With its ID, a postponed event runs now. So does an event that was set aside for
+over a minute after a failure, which keeps its attempts. --all only affects dead
+letters.
 
 If the consumer has a key or one lane, these events wait for their lane, so two
 events of one key never run at the same time. Nothing is published, so no other
@@ -54,6 +56,9 @@ the letter stays as it is.`,
 		}
 		c.Print("%s retries %s, and has %s left", name, english.Count(retried.Count, "event"), english.Count(s.Dead, "dead letter"))
 		printGone(c, name, retried.Gone)
+		if len(args) > 1 && retried == (oncelog.Retried{}) {
+			c.Say("%s\n  oncelog get %s --jobs", c.Wrap("only dead letters and events that wait for a date can run now; to see an event's state, run:"), args[1])
+		}
 		printStuck(c, &s)
 		return nil
 	})

@@ -145,6 +145,7 @@ linters:
             - github.com/oncelog/oncelog/httpapi
             - github.com/oncelog/oncelog/internal/durable
             - github.com/oncelog/oncelog/internal/english
+            - github.com/oncelog/oncelog/internal/shellwords
             - github.com/oncelog/oncelog/internal/sleep
             - github.com/oncelog/oncelog/internal/textfile
             - github.com/oncelog/oncelog/raftfsm/query

@@ -18,7 +18,9 @@ func (c till) tryMeter(request, members string, status int, parts ...string) str
 // rejectsMeter checks that a request and its dry run get the same error.
 func (c till) rejectsMeter(request, members string, status int, parts ...string) {
 	c.t.Helper()
-	require.Equal(c.t, c.tryMeter(request, members, status, parts...), c.want(request, "{"+members+"}", status))
+	tried := c.tryMeter(request, members, status, parts...)
+	sent := c.want(request, "{"+members+"}", status)
+	require.Equal(c.t, tried, sent)
 }
 
 func TestADryRunFailsLikeItsRequest(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// ChangeTopicsHeader, with the value "true", allows a request to change a consumer so that it gets fewer events.
+// ChangeTopicsHeader allows a request to change a consumer so that it gets fewer events. Its value must be "true".
 const ChangeTopicsHeader = "Oncelog-Change-Topics"
 
 // position is the id of an event. In JSON, [oncelog.Newest] is newestText.

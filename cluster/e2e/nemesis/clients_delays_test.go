@@ -37,12 +37,14 @@ type jobKind struct {
 
 var (
 	delayedJobs = jobKind{
-		"reminders", oncelog.RetentionRule{Topic: "reminder", MaxEvents: 40},
+		"reminders",
+		oncelog.RetentionRule{Topic: "reminder", MaxEvents: 40},
 		oncelog.ConsumerSettings{Topics: []string{"reminder"}, Lanes: 4, Lease: 2 * time.Second, Delay: 3 * time.Second},
 	}
 	// The handlers of postponedJobs postpone each one until its own date. Its key is its source.
 	postponedJobs = jobKind{
-		"appointments", oncelog.RetentionRule{Topic: "appointment", MaxEvents: 40},
+		"appointments",
+		oncelog.RetentionRule{Topic: "appointment", MaxEvents: 40},
 		oncelog.ConsumerSettings{Topics: []string{"appointment"}, Lanes: 4, Lease: 2 * time.Second, Key: "source"},
 	}
 )

@@ -75,19 +75,21 @@ func (l *busyLog) publishForeign() {
 	l.publish(topic, []int{1, 70, 1100}[l.random.IntN(3)], payloads[l.random.IntN(len(payloads))])
 }
 
-// get returns the status and the body of a response.
+// get returns the status and the body of a response, or 0 and the error's text.
 func (l *busyLog) get(path string) (int, string) {
 	r, err := http.NewRequestWithContext(l.Context(), http.MethodGet, l.URLs()[0]+path, nil)
-	if !assert.NoError(l, err) {
-		return 0, ""
+	if err != nil {
+		return 0, err.Error()
 	}
 	res, err := l.HTTPClient().Do(r)
-	if !assert.NoError(l, err) {
-		return 0, ""
+	if err != nil {
+		return 0, err.Error()
 	}
 	defer func() { _ = res.Body.Close() }()
 	body, err := io.ReadAll(res.Body)
-	assert.NoError(l, err)
+	if err != nil {
+		return 0, err.Error()
+	}
 	return res.StatusCode, string(body)
 }
 

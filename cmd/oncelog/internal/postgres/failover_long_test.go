@@ -256,7 +256,8 @@ func TestARestartOnlyGoesBackForAMissingEffect(t *testing.T) {
 	c := &cursor{dead: []uint64{2, 400}}
 	sink := s.follow(c, Options{SQL: pay})
 	var events []oncelog.Delivery
-	for r := range c.Handled(t.Context(), 0, 600) {
+	for r, err := range c.Handled(t.Context(), 0, 600) {
+		require.NoError(t, err)
 		events = append(events, oncelog.Delivery{Record: r})
 	}
 	s.write(sink, events...)

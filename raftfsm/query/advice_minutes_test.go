@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 )
@@ -17,6 +18,6 @@ func TestOneRuleFindsMinutesThatWereMeantAsMonths(t *testing.T) {
 		assert.NoError(t, CheckWindow(&oncelog.Meter{Window: text, Keep: "27d"}), text)
 		assert.NoError(t, CheckKeepMinutes(&oncelog.Meter{Window: "minute"}, text), text)
 	}
-	assert.NoError(t, CheckWindow(&oncelog.Meter{Window: "60m", Keep: "1y"}), "no window has five years")
+	require.NoError(t, CheckWindow(&oncelog.Meter{Window: "60m", Keep: "1y"}), "no window has five years")
 	assert.ErrorContains(t, CheckRuleMinutes("60m", ""), "5y")
 }

@@ -97,7 +97,7 @@ func readFailures(it *pebble.Iterator, name string, after uint64, most int) (ids
 	return ids
 }
 
-// VisitShelf calls visit with a consumer's postponed events from a place on, sorted by date. visit must not use the store.
+// VisitShelf calls visit with a consumer's postponed events starting at a place, sorted by date. visit must not use the store.
 func (s *Store) VisitShelf(name string, from consumer.Place, visit func(consumer.Postponed) (more bool)) error {
 	return s.visitShelf(shelfKey(kindDue, name, from.Until, from.ID), shelfRange(kindDue, name), visit)
 }

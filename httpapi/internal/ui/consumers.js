@@ -173,7 +173,7 @@ function retryButton(name, selection, verb, label) {
     if (watched === name) watch();
     if (gone) throw new Error(`${several(gone, 'dead letter')} can't be retried, because retention has removed the events, or the consumer no longer selects them.`);
   };
-  const click = () => confirm({ question: `${label}?`, consequence: 'Its workers get the events again, with no attempt used, and in any order.', verb, act });
+  const click = () => confirm({ question: `${label}?`, consequence: 'Its workers get the events again, with no attempt used.', verb, act });
   return h('button', { type: 'button', 'aria-label': label, click }, verb);
 }
 

@@ -13,7 +13,7 @@ import (
 // maxDueCount limits how many due events of a shelf are counted for the lag.
 const maxDueCount = 100_000
 
-// showShelf adds the events on a consumer's shelf. Only those that are due count as lag.
+// showShelf adds the events on a consumer's shelf. Only the due events count as lag.
 func (k *Keeper) showShelf(shown *oncelog.Consumer, c *consumer.Consumer) {
 	if !c.HasShelf() {
 		return

@@ -31,7 +31,7 @@ func (k *Keeper) wake(ctx context.Context, name string) error {
 	if c == nil || !k.needsWaking(c) {
 		return nil
 	}
-	// While one request wakes events, the others take those that are already awake.
+	// While one request wakes events, the others take the events that are already awake.
 	if _, isTaken := k.waking.LoadOrStore(name, true); isTaken {
 		return nil
 	}

@@ -114,7 +114,7 @@ func (s *Service) skipIncomplete(m *meter.State, selection *query.Selection, isP
 	case isPartial || m.Window == "":
 		return append(expired, removedWarning), nil
 	}
-	// This start is later than the one after the expired windows, so its warning replaces theirs.
+	// This start is later than the one after the expired windows, so its warning replaces the warning about them.
 	warning, err := selection.SkipRemoved(through)
 	return []oncelog.Warning{warning}, err
 }

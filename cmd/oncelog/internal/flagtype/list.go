@@ -24,7 +24,7 @@ func ListVarP(flags *pflag.FlagSet, value *[]string, name, short, text string) {
 	}
 }
 
-// FieldsVar is ListVar for the fields of totals, where double quotes also say that a name is no mistake. So a name keeps
+// FieldsVar is ListVar for the fields of totals, where double quotes also say that a name isn't a typo. So a name keeps
 // its quotes, unless the syntax of the list requires them.
 func FieldsVar(flags *pflag.FlagSet, value *[]string, name, text string) {
 	ListVar(flags, value, name, text)

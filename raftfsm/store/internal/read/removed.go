@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// This file tells whether retention has removed events from a query's time range. gaps.go does that for positions.
+// This file checks whether retention has removed events from a query's time range. gaps.go does that for positions.
 
 // CheckRemoved does what store.Store.CheckRemoved describes.
 func (l *Log) CheckRemoved(q oncelog.Query, now time.Time) error {
